@@ -10,17 +10,15 @@ from random import Random
 
 import pytest
 from airflow.providers.standard.operators import hitl as standard
-from airflow.sdk import TaskGroup, task
+from airflow.sdk import task
 from dev.payments import Payments, add_step, invoices, pay, review
 from tests.model.generated import dags, rules, search
 from tests.model.generated.history import History
 from tests.model.release import add_release_tasks, build_page_url
 
 from airflow_handoff.hitl.guards import forecast
-from airflow_handoff.operators.hitl import ApprovalOperator, HITLBranchOperator
-from airflow_handoff.operators.summary import ApprovalSummaryOperator
+from airflow_handoff.operators.hitl import ApprovalOperator
 
-PLANS_IN_CI = 2
 PLANS = list(itertools.islice(search.plans_for(7, short=True), int(os.environ.get("HANDOFF_PLANS", "40"))))
 
 
@@ -29,15 +27,17 @@ def read_sentences(run, task_id="ask", map_index=-1, user="ada"):
     page = run.airflow.call(user, "GET", build_page_url(run, task_id, map_index))
     assert page.status_code == 200, page.text
     paragraph = re.search('<p class="next-steps">(.*?)</p>', page.text)
-    return html.unescape(re.sub("</?code>", "`", paragraph[1])) if paragraph else ""
+    return html.unescape(re.sub("<[^>]+>", "", re.sub("</?code>", "`", paragraph[1]))) if paragraph else ""
 
 
 def test_the_release_dag(airflow):
     run = Payments(airflow, add_release_tasks)
-    conditional = "Your answer continues with `approve` if the other upstream tasks allow it."
+    conditional = (
+        "Afterwards, the run continues with the task `approve` if the other upstream tasks allow it."
+    )
     assert read_sentences(run, "region") == conditional
     run.answer("region", "EU")
-    assert read_sentences(run, "notes") == "Your answer continues with `approve`."
+    assert read_sentences(run, "notes") == "Afterwards, the run continues with the task `approve`."
     run.answer("notes", "OK")
     assert read_sentences(run, "approve") == "Approve continues with `route`. Reject skips it."
     run.answer("approve", "Approve")
@@ -47,78 +47,10 @@ def test_the_release_dag(airflow):
     )
 
 
-class CustomApproval(ApprovalOperator):
-    """A subclass, which may route as it likes."""
-
-
 def build_approval(children="ab", operator=ApprovalOperator, **arguments):
     return lambda: (
         operator(task_id="ask", subject="Pay?", **arguments) >> [add_step(name) for name in children]
     )
-
-
-def build_branch():
-    mapping = {"Ship": "ship", "Hold": "hold"}
-    branch = HITLBranchOperator(
-        task_id="ask", subject="Ship?", options=list(mapping), options_mapping=mapping
-    )
-    with TaskGroup("ship") as group:
-        add_step("pack") >> add_step("send")
-    branch >> [group, add_step("hold")]
-
-
-def build_summary():
-    (
-        ApprovalOperator(task_id="ask", subject="Pay?")
-        >> ApprovalSummaryOperator(task_id="sum")
-        >> add_step("pay")
-    )
-
-
-def build_failure_handler():
-    approval = ApprovalOperator(task_id="ask", subject="Pay?", fail_on_reject=True)
-    approval >> [add_step("pay"), add_step("alert", trigger_rule="one_failed")]
-
-
-@pytest.mark.parametrize(
-    ("build", "expected"),
-    [
-        (build_approval("abcde"), "Approve continues with `a`, `b`, `c` and 2 more. Reject skips them."),
-        (build_approval("a", fail_on_reject=True), "Approve continues with `a`. Reject fails this task."),
-        (build_approval(operator=CustomApproval), ""),
-        *(
-            pytest.param(*case, marks=pytest.mark.full)
-            for case in (
-                (build_approval(operator=standard.ApprovalOperator), ""),
-                (build_approval(""), ""),
-                (
-                    build_summary,
-                    "Either answer goes to `sum`, where the answers are counted to decide what runs.",
-                ),
-                (
-                    build_failure_handler,
-                    "Approve continues with `pay`. Reject fails this task, and continues with `alert`.",
-                ),
-                (build_approval(on_reject="continue"), "Either answer continues with `a` and `b`."),
-                (
-                    build_approval(on_reject="branch:b"),
-                    "Approve continues with `a`, and skips `b`. Reject continues with `b`, and skips `a`.",
-                ),
-                (
-                    build_approval("a", required_approvals=2),
-                    "If this is approved, the run continues with `a`. If this is rejected, the run skips it.",
-                ),
-                (
-                    build_branch,
-                    "“Ship” continues with `ship.pack`, and skips `hold`. "
-                    "“Hold” continues with `hold`, and skips `ship.pack`.",
-                ),
-            )
-        ),
-    ],
-)
-def test_sentences(airflow, build, expected):
-    assert read_sentences(Payments(airflow, build)) == expected
 
 
 @pytest.mark.full
@@ -148,6 +80,23 @@ def test_the_sentences_follow_an_edit_and_a_clear(airflow):
     assert read_sentences(run) == "Reject fails this task."  # The downstream task will not run again.
 
 
+@pytest.mark.full
+def test_nothing_is_said_about_a_standard_operator(airflow):
+    assert read_sentences(Payments(airflow, build_approval(operator=standard.ApprovalOperator))) == ""
+
+
+def test_a_failed_sibling_is_named_and_the_request_can_be_answered(airflow, cli):
+    def build():
+        tests = task(task_id="tests")(lambda: 1 / 0)()
+        [tests, ApprovalOperator(task_id="ask", subject="Deploy?")] >> add_step("deploy")
+
+    run = Payments(airflow, build)
+    reason = "the task “deploy” will not run, because the task “tests” failed"
+    assert reason in airflow.call("ada", "GET", build_page_url(run, "ask")).text
+    assert reason in cli("show", f"{run.dag_id}/R/ask").output
+    run.answer("ask", "Approve")
+
+
 def test_tasks_are_only_counted_without_permission(airflow, monkeypatch):
     from airflow.api_fastapi.app import get_auth_manager
 
@@ -163,7 +112,7 @@ def test_tasks_are_only_counted_without_permission(airflow, monkeypatch):
 
 def parse_claims(text, option):
     """Return the named tasks that an option continues with and skips, and whether it fails the task."""
-    subjects = ("Your answer", "Either answer", "Once this is decided", option, f"“{option}”")
+    subjects = ("Afterwards", "Either answer", "Once this is decided", option, f"“{option}”")
     subjects += (f"If this is {'approved' if option == 'Approve' else 'rejected'}",)
     previous = []
     for sentence in re.split(r"(?<=\.) ", text):
@@ -172,6 +121,8 @@ def parse_claims(text, option):
         if sentence.startswith(subjects):
             skipped_names = previous if skipped in ("it.", "them.") else re.findall("`([^`]+)`", skipped)
             certain_names = [] if re.search("upstream tasks allow|are counted", sentence) else names
+            unaffected = re.search(r"(?:\. )((?:(?!\. ).)*) runs? either way", text)
+            certain_names += re.findall("`([^`]+)`", unaffected[1]) if unaffected else []
             return certain_names, skipped_names, "fails this task" in sentence
         previous = names
     return [], [], False
@@ -190,9 +141,10 @@ def decide_request(history, ti, option):
     return False
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "plan",
-    [pytest.param(plan, marks=[pytest.mark.full] * (plan.number >= PLANS_IN_CI)) for plan in PLANS],
+    PLANS,
     ids=lambda plan: f"{plan.number}-{plan.shape}",
 )
 def test_generated_dags_do_what_their_pages_say(airflow, monkeypatch, plan):

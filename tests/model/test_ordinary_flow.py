@@ -33,7 +33,8 @@ def start_release(airflow):
 def test_a_page_names_its_run_its_own_age_and_the_earlier_values(airflow):
     run = start_release(airflow)
     text = open_page(run, build_page_url(run, "approve")).text
-    assert f"Release? Dag {run.dag_id} · run R Requested by Rita Example (rita) just now" in text
+    assert f"Release? Dag {run.dag_id} · manual run R of " in text
+    assert "Requested by Rita Example (rita) just now" in text
     earlier = re.search("Earlier in this run (.*?) Comment", text)[1]
     assert re.sub(r", \d+:\d\d\s[AP]M", "", earlier) == (
         "Which region? EU · Bob Example (bob) What is new? Summary: Bug fixes · you"
@@ -59,7 +60,7 @@ def test_the_inbox_has_only_the_columns_that_differ(airflow):
     url = f"/handoff/inbox?dag={run.dag_id}"
     page = open_page(run, url)
     assert [cell["text"] for cell in page.rows[0][1:]] == ["Request", "Asked"]
-    assert all(f"{run.dag_id} · R" in row["Request"] for row in page.table())
+    assert all(f"{run.dag_id} · manual run R of " in row["Request"] for row in page.table())
     assert "all requested by Rita Example (rita)" in page.text
 
     headers = {"Handoff-List-Version": re.search(r'data-version="(\w+)"', page.response.text)[1]}
@@ -69,6 +70,7 @@ def test_the_inbox_has_only_the_columns_that_differ(airflow):
     assert [cell["text"] for cell in open_page(run, url).rows[0][1:]] == ["Request", "Requester", "Asked"]
 
 
+@pytest.mark.full
 @pytest.mark.skipif(not HAS_PARTITIONS, reason="requires partitions")
 def test_a_partition_is_named_and_has_only_its_own_newer_runs(airflow, cli):
     run = Payments(

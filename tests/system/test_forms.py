@@ -164,7 +164,6 @@ def test_inbox_opens_inside_the_airflow_ui(run: Any) -> None:
         for label, shown in (("Pay invoice 45?", "Assignees"), ("Approve", "Answer saved")):
             browser.until(label, lambda label=label: browser.run(click, label))
             browser.until(shown, lambda shown=shown: shown in browser.run(text))
-        # The frame now shows the next request, or the inbox if there is none.
         browser.run("frames[0].location = arguments[0]", page_of(run, "approve"))
         browser.until("the outcome", lambda: "Approved by" in browser.run(text))
         browser.until("the link", lambda: browser.run(click, "Logs"))

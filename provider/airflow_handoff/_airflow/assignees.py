@@ -15,11 +15,11 @@ def find_abandoned_requests() -> list[inbox.RequestKey]:
     keys = [key for key in inbox.read_keys(inbox.RequestFilters(), "oldest") if key.is_open]
     encoded_lists = list({key.assignees for key in keys})
     assignee_lists = [json.loads(text) or () for text in encoded_lists]
-    is_inactive = dict(zip(encoded_lists, flag_inactive_assignee_lists(assignee_lists), strict=True))
+    is_inactive = dict(zip(encoded_lists, _flag_inactive_assignee_lists(assignee_lists), strict=True))
     return [key for key in keys if is_inactive[key.assignees]]
 
 
-def flag_inactive_assignee_lists(assignee_lists: Sequence[Sequence[Mapping[str, Any]]]) -> list[bool]:
+def _flag_inactive_assignee_lists(assignee_lists: Sequence[Sequence[Mapping[str, Any]]]) -> list[bool]:
     """Return, for each list of assignees, whether the auth manager knows that none of them is active."""
     name_sets = [_collect_ids_and_names(assignees) for assignees in assignee_lists]
     active_names = None

@@ -274,9 +274,9 @@ def _store_answer(
             audit_log.build_entry(timestamped_details, answer.record, answer.username, answer.display_name)
         )
     if locked_task.state not in SUSPENDED_STATES:
-        _replace_event_with_answer(session, task, detail)
+        _replace_event(session, task, _build_answer_event(detail))
     elif HAS_AWAITING_INPUT or _can_bypass_trigger(session, task, trigger_classes):
-        _resume_with_answer(session, task, detail)
+        _submit_event(session, task, _build_answer_event(detail))
     return answered_at
 
 
@@ -290,23 +290,26 @@ def _can_bypass_trigger(session: Session, task: Any, trigger_classes: Sequence[s
     return session.scalar(select(Trigger.classpath).where(Trigger.id == task.trigger_id)) in trigger_classes
 
 
-def _resume_with_answer(session: Session, task: Any, detail: HITLDetail) -> None:
-    payload = {
+def _build_answer_event(detail: HITLDetail) -> dict[str, Any]:
+    return {
         "chosen_options": list(detail.chosen_options or ()),
         "params_input": detail.params_input or {},
         "responded_at": detail.responded_at,
         "responded_by_user": detail.responded_by,
         "timedout": False,
     }
-    event = TriggerEvent(payload)  # type: ignore[no-untyped-call]
+
+
+def _submit_event(session: Session, task: Any, payload: Mapping[str, Any]) -> None:
+    event = TriggerEvent(dict(payload))  # type: ignore[no-untyped-call]
     handle_event_submit(event, task_instance=task, session=session)
 
 
-def _replace_event_with_answer(session: Session, task: Any, detail: HITLDetail) -> None:
+def _replace_event(session: Session, task: Any, payload: Mapping[str, Any]) -> None:
     """Airflow schedules the task again, which would keep a worker that is on its way from starting it."""
     state = task.state
     scheduled_at = task.scheduled_dttm
-    _resume_with_answer(session, task, detail)
+    _submit_event(session, task, payload)
     task.state = state
     task.scheduled_dttm = scheduled_at
 
@@ -326,8 +329,16 @@ def resume_with_event(
         task = session.get(TI, to_id_column_type(TI.id, record.ti_id))
         if task is None or not (HAS_AWAITING_INPUT or _can_bypass_trigger(session, task, trigger_classes)):
             return False
-        trigger_event = TriggerEvent(dict(event))  # type: ignore[no-untyped-call]
-        handle_event_submit(trigger_event, task_instance=task, session=session)
+        _submit_event(session, task, event)
+        return True
+
+
+def replace_resume_event(record: RequestRecord, event: Mapping[str, Any]) -> bool:
+    """Replace the event of a task that is waiting for a worker, and return whether it was."""
+    with create_session(scoped=False) as session:
+        if record.state not in list_woken_states() or lock_pending_request(session, record) is None:
+            return False
+        _replace_event(session, session.get(TI, to_id_column_type(TI.id, record.ti_id)), event)
         return True
 
 

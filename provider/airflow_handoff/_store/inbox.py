@@ -5,6 +5,7 @@ Queries select narrow keys first and load full rows only for one page. Sorting f
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timezone
@@ -12,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from airflow.models.dagrun import DagRun
 from airflow.models.taskinstance import TaskInstance as TI
-from sqlalchemy import JSON, Text, cast, func, literal_column, or_, select
+from sqlalchemy import JSON, DateTime, Text, case, cast, func, literal_column, null, or_, select
 
 from airflow_handoff._schema.keys import STATE
 from airflow_handoff._store.records import (
@@ -24,6 +25,7 @@ from airflow_handoff._store.records import (
 )
 from airflow_handoff._store.sql import (
     fetch_rows,
+    get_dialect,
     match_exactly,
     match_json_substring,
     match_substring,
@@ -53,9 +55,11 @@ class RequestFilters:
         ID.
     :param approver: For closed requests, part of the name of a user who answered, or of their delegator.
     :param usernames: The accounts that *approver* matches. Many entries have only a username.
+    :param awaited_names: For pending requests, the lowercase names of a user whose answer must be needed.
+    :param is_pending: Whether to omit closed requests from a list that has both.
     :param started_by: The allowed names of the user who triggered the run.
     :param since: For closed requests, the earliest time of the last activity. *until* is the latest.
-    :param after: For :func:`read_keys`, the creation time and ID of the previous page's last request.
+    :param after: For :func:`read_keys`, ``asked_at`` and the ID of the previous page's last request.
     """
 
     dag_ids: Collection[str] | None = None
@@ -69,6 +73,8 @@ class RequestFilters:
     after: tuple[datetime, str] | None = None
     approver: str = ""
     usernames: Sequence[str] = ()
+    awaited_names: frozenset[str] = frozenset()
+    is_pending: bool = False
 
     def build_conditions(self, table: Any) -> list[Any]:
         """Return the conditions on the Dag, run and task columns of a model."""
@@ -100,7 +106,7 @@ class RequestKey(NamedTuple):
     dag_id: str
     assignees: str
     is_open: bool
-    created_at: datetime
+    asked_at: datetime
 
 
 def select_requests(filters: RequestFilters, *columns: Any) -> AnySelect:
@@ -170,18 +176,18 @@ def stream_records(ti_ids: Sequence[str]) -> Iterator[RequestRecord]:
 
 
 def count_pending_by_dag() -> dict[str, tuple[int, datetime]]:
-    """Return the number of unanswered requests and the creation time of the oldest, by Dag."""
+    """Return the number of unanswered requests and when the oldest was asked, by Dag."""
     from airflow.models.hitl import HITLDetail
 
-    query = select_requests(RequestFilters(), TI.dag_id, func.count(TI.id), func.min(HITLDetail.created_at))
+    query = select_requests(RequestFilters(), TI.dag_id, func.count(TI.id), func.min(_select_asked_at()))
     # This includes a task that has resumed without an answer, for example to send a reminder.
     is_waiting = TI.state.in_(sorted(SUSPENDED_STATES)) | TI.next_method.is_not(None)
     query = query.where(TI.state.in_(ACTIVE_STATES), is_waiting, HITLDetail.responded_at.is_(None))
     rows = fetch_rows(query.group_by(TI.dag_id))
     # SQLite's min() drops the time zone.
     return {
-        dag_id: (count, created_at.replace(tzinfo=created_at.tzinfo or timezone.utc))
-        for dag_id, count, created_at in rows
+        dag_id: (count, asked_at.replace(tzinfo=asked_at.tzinfo or timezone.utc))
+        for dag_id, count, asked_at in rows
     }
 
 
@@ -216,13 +222,13 @@ def _select_keys(filters: RequestFilters, active: bool) -> AnySelect:
 
     assignees = func.coalesce(cast(HITLDetail.assignees, Text), "null")
     query = select_requests(
-        filters, cast(TI.id, Text), TI.dag_id, assignees, _match_open_requests(), HITLDetail.created_at
+        filters, cast(TI.id, Text), TI.dag_id, assignees, _match_open_requests(), _select_asked_at()
     )
     if filters.after is not None:
-        created_at, ti_id = filters.after
+        asked_at, ti_id = filters.after
         query = query.where(
-            HITLDetail.created_at >= created_at,
-            (HITLDetail.created_at > created_at) | (TI.id > to_id_column_type(TI.id, ti_id)),
+            _select_asked_at() >= asked_at,
+            (_select_asked_at() > asked_at) | (TI.id > to_id_column_type(TI.id, ti_id)),
         )
     if active:
         query = query.where(TI.state.in_(ACTIVE_STATES))
@@ -237,11 +243,35 @@ def _select_state_field(*path: str) -> Any:
     return cast(func.coalesce(kwargs[plain_path].as_string(), kwargs[envelope_path].as_string()), Text)
 
 
+def _select_asked_at() -> Any:
+    """Select when a request was asked. Its row is created again after each vote."""
+    return _build_asked_at_column(get_dialect())
+
+
+@functools.cache
+def _build_asked_at_column(dialect: str) -> Any:
+    from airflow.models.hitl import HITLDetail
+
+    text = _select_state_field("asked_at")
+    timestamp: Any
+    if dialect == "postgresql":
+        timestamp = cast(text, DateTime(timezone=True))
+    else:
+        timestamp = func.replace(func.replace(text, "T", " "), "Z", "")
+    if dialect == "mysql":
+        timestamp = func.timestamp(timestamp)
+    # Reading the state is slow. A task that resumes is queued again, but keeps its start date.
+    stored_time = case((TI.queued_dttm <= TI.start_date, null()), else_=timestamp)
+    return func.coalesce(stored_time, HITLDetail.created_at, type_=HITLDetail.created_at.type).label(
+        "asked_at"
+    )
+
+
 def _build_sort_columns(order: Order) -> tuple[Any, ...]:
     from airflow.models.hitl import HITLDetail
 
     if order == "newest":
-        return HITLDetail.created_at.desc(), TI.id
+        return _select_asked_at().desc(), TI.id
     # Deadlines are stored in UTC. Requests without one come last.
     deadline = func.substr(
         func.coalesce(_select_state_field("deadline"), "9999"), 1, len("2026-01-01T00:00:00")
@@ -251,4 +281,4 @@ def _build_sort_columns(order: Order) -> tuple[Any, ...]:
         "dag": [TI.dag_id],
         "subject": [func.substr(HITLDetail.subject, 1, 200)],
     }
-    return *leading_columns.get(order, []), HITLDetail.created_at, TI.id
+    return *leading_columns.get(order, []), _select_asked_at(), TI.id

@@ -144,6 +144,7 @@ class RequestRecord:
     :param bundle_version: The bundle version to which the run is pinned, if any.
     :param edge_job_unfinished: Whether an Edge worker has yet to report the exit of the task's process.
     :param partition_key: The partition of the run, if it has one.
+    :param run_after: When the run was triggered, or the time for which it was scheduled.
     """
 
     dag_id: str
@@ -174,6 +175,8 @@ class RequestRecord:
     bundle_version: str | None = None
     edge_job_unfinished: bool = False
     partition_key: str | None = None
+    run_after: datetime | None = None
+    pool: str | None = None
 
     @property
     def task_key(self) -> TaskKey:
@@ -297,6 +300,8 @@ def _build_request_query(has_edge_jobs: bool) -> AnySelect:
         DagRun.start_date.label("started_at"),
         edge_job_unfinished.label("edge_job_unfinished"),
         (DagRun.partition_key if HAS_PARTITIONS else null()).label("partition_key"),
+        DagRun.run_after,
+        TI.pool,
     )
     return (
         query.outerjoin(Job, (Job.id == TI.queued_by_job_id) & (Job.state == "running"))
@@ -368,6 +373,8 @@ def parse_request_record(result: AnyRow) -> RequestRecord:
         bundle_version=row.bundle_version,
         edge_job_unfinished=bool(row.edge_job_unfinished),
         partition_key=row.partition_key,
+        run_after=row.run_after,
+        pool=row.pool,
     )
 
 

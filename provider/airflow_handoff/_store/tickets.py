@@ -25,6 +25,8 @@ from airflow_handoff._store.sql import get_dialect, open_read_session
 if TYPE_CHECKING:
     from sqlalchemy.orm import Session
 
+#: The key of the ticket that a requester takes to withdraw a request.
+WITHDRAWAL_KEY = "withdrawal"
 #: The current Unix time, with fractions of a second.
 _UNIX_TIME_SQL = {
     "postgresql": "EXTRACT(EPOCH FROM clock_timestamp())",

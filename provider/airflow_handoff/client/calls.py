@@ -313,7 +313,7 @@ def _fetch_pending_pages(filters: Mapping[str, Any]) -> Operation[list[Request]]
         page = yield from send_call(Call("GET", "/handoff/v1/pending", {**params, "limit": 1000}))
         requests += map(_parse_request, require_field(page, "hitl_details", list))
         if not page.get("next_cursor"):
-            return sorted(requests, key=lambda request: request.created_at.rstrip("Z"))
+            return sorted(requests, key=lambda request: request.asked_at.rstrip("Z"))
         params["cursor"] = page["next_cursor"]
 
 

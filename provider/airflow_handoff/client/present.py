@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
@@ -30,7 +31,7 @@ def print_requests(requests: Sequence[Request], empty_message: str, header: bool
     if not requests:
         click.echo(empty_message)
         return
-    headings = ("request", "subject", "options", "assignees", "created")
+    headings = ("request", "subject", "options", "assignees", "created", "due")
     _print_table(headings, map(_format_request_cells, sorted(requests, key=is_callback)), header)
     for request in requests:
         print_warnings(request)
@@ -44,7 +45,7 @@ def print_warnings(request: Request) -> None:
 
 def print_request_line(request: Request) -> None:
     """Print one request on one line."""
-    click.echo("  ".join(_format_request_cells(request)))
+    click.echo("  ".join(_format_request_cells(request)).rstrip())
     print_warnings(request)
 
 
@@ -53,20 +54,25 @@ def is_callback(request: Request) -> bool:
     return any(user.get("id") == CALLBACK_ID for user in request.assigned_users)
 
 
-def _format_assignees(request: Request) -> str:
-    return ", ".join(str(user.get("name") or user.get("id")) for user in request.assigned_users) or "anyone"
+def _format_users(users: Iterable[Mapping[str, str]]) -> str:
+    return ", ".join(str(user.get("name") or user.get("id")) for user in users) or "anyone"
 
 
 def _format_request_cells(request: Request) -> tuple[str, ...]:
-    assignees = "external callback" if is_callback(request) else _format_assignees(request)
+    facts = (request.handoff or {}) if request.waiting else {}
+    assignees = _format_users(facts.get("waiting_for") or request.assigned_users)
+    subject = request.subject
+    if request.partition_key:
+        subject += f" (partition {request.partition_key})"
+    for obstacle in request.obstacles:
+        subject += f" [{obstacle['title']}]"
     cells = (
         str(request.ref),
-        f"{request.subject} (partition {request.partition_key})"
-        if request.partition_key
-        else request.subject,
+        subject,
         " | ".join(request.options),
-        assignees,
+        "external callback" if is_callback(request) else assignees,
         times.format_relative_time(request.asked_at),
+        times.format_relative_time(facts["expires_at"]) if facts.get("expires_at") else "",
     )
     return tuple(map(_sanitize_line, cells))
 
@@ -82,36 +88,7 @@ def replace_control_characters(text: str) -> str:
 
 def print_request_details(request: Request, url: str) -> None:
     """Print the details of a request."""
-    status = (request.progress or {}).get("sentence")
-    # The body ends with the status, for the Airflow UI.
-    body = render_text(request.body, limit=None).removesuffix(status or "")
-    if request.pending and status:  # It has the status from before the vote that is being counted.
-        body = _TALLY.sub("", body)
-    body = body.rstrip()
-    options = " | ".join(request.options)
-    if request.multiple:
-        options += " (several allowed)"
-    rows: list[tuple[str, object]] = [
-        ("request", request.ref),
-        ("partition", request.partition_key),
-        ("state", f"{request.state}, try {request.try_number}"),
-        ("digest", request.digest),
-        ("subject", request.subject),
-        ("body", body or None),
-        *(("earlier", _describe_earlier_answer(answer)) for answer in request.earlier),
-        ("options", options),
-        ("defaults", " | ".join(request.defaults or ()) or None),
-        ("assigned", _format_assignees(request)),
-        ("created", times.format_time_with_age(request.asked_at)),
-        ("status", status),
-        *(("vote", vote) for vote in _describe_votes(request)),
-        ("you", capitalize_first(request.voted) if request.voted else None),
-        ("level", _describe_escalation_level(request)),
-        ("due", times.format_time_with_age((request.handoff or {}).get("expires_at")) or None),
-        ("page", request.page(url)),
-        ("note", _describe_unverified_assignees(request)),
-        *(("warning", warning) for warning in request.warnings),
-    ]
+    rows = [*_build_question_rows(request), *_build_status_rows(request, url)]
     # While a vote is being counted, Airflow reports it as the response.
     is_answered = request.response_received and not request.pending
     if is_answered:
@@ -124,6 +101,57 @@ def print_request_details(request: Request, url: str) -> None:
                 click.echo(f"{'':<10}{text}".rstrip())
     if not is_answered:
         _print_fields(request)
+
+
+def _format_body(request: Request) -> str:
+    status = (request.progress or {}).get("sentence")
+    # The body ends with the status, for the Airflow UI.
+    body = render_text(request.body, limit=None).removesuffix(status or "")
+    if request.pending and status:  # It has the status from before the vote that is being counted.
+        body = _TALLY.sub("", body)
+    return body.rstrip()
+
+
+def _build_question_rows(request: Request) -> list[tuple[str, object]]:
+    options = " | ".join(request.options)
+    if request.multiple:
+        options += " (several allowed)"
+    return [
+        ("request", request.ref),
+        ("partition", request.partition_key),
+        ("state", f"{request.state}, try {request.try_number}"),
+        ("digest", request.digest),
+        ("subject", request.subject),
+        ("body", _format_body(request) or None),
+        *(("earlier", _describe_earlier_answer(answer)) for answer in request.earlier),
+        ("earlier", _describe_omitted_answers(request)),
+        ("options", options),
+        ("defaults", " | ".join(request.defaults or ()) or None),
+        ("assigned", _format_users(request.assigned_users)),
+        ("created", times.format_time_with_age(request.asked_at)),
+    ]
+
+
+def _build_status_rows(request: Request, url: str) -> list[tuple[str, object]]:
+    return [
+        ("status", (request.progress or {}).get("sentence")),
+        *(("blocked", "{title}. {detail}\n{remedy}".format_map(obstacle)) for obstacle in request.obstacles),
+        *(("vote", vote) for vote in _describe_votes(request)),
+        ("you", capitalize_first(request.voted) if request.voted else None),
+        ("level", _describe_escalation_level(request)),
+        ("due", times.format_time_with_age((request.handoff or {}).get("expires_at")) or None),
+        ("page", request.page(url)),
+        ("note", _describe_unverified_assignees(request)),
+        *(("warning", warning) for warning in request.warnings),
+    ]
+
+
+def _describe_omitted_answers(request: Request) -> str | None:
+    count = request.earlier_total - len(request.earlier)
+    if count <= 0:
+        return None
+    scope = ["--dag-id", request.ref.dag_id, "--run-id", request.ref.run_id]
+    return f"{count:,} more: handoff pending --answered {shlex.join(scope)}"
 
 
 def _describe_earlier_answer(answer: Mapping[str, Any]) -> str:

@@ -34,6 +34,8 @@ class Request:
     :param partition_key: The partition of its Dag run, if the plugin reports one.
     :param earlier: The earlier answers of its run, if they were requested.
     :param operator: The name of its task's operator, if known.
+    :param earlier_total: The number of earlier requests, of which *earlier* has the latest.
+    :param obstacles: The ``code``, ``title``, ``detail`` and ``remedy`` of everything that blocks it.
     """
 
     ref: RequestRef
@@ -60,6 +62,8 @@ class Request:
     partition_key: str | None = None
     earlier: tuple[Mapping[str, Any], ...] = ()
     operator: str | None = None
+    earlier_total: int = 0
+    obstacles: tuple[Mapping[str, str], ...] = ()
 
     @classmethod
     def from_detail(cls, detail: Mapping[str, Any]) -> Request:
@@ -88,6 +92,8 @@ class Request:
             pending=bool(detail.get("pending")),
             partition_key=detail.get("partition_key"),
             earlier=tuple(detail.get("earlier") or ()),
+            earlier_total=detail.get("earlier_total") or 0,
+            obstacles=tuple(detail.get("obstacles") or ()),
             operator=task.get("operator_name"),
             mine=detail.get("mine", (detail.get("handoff") or {}).get("mine")),
             region={name: task[name] for name in ("region_id", "region_index") if name in task},
@@ -162,6 +168,9 @@ class Request:
             fields["partition_key"] = self.partition_key
         if self.earlier:
             fields["earlier"] = [dict(answer) for answer in self.earlier]
+            fields["earlier_total"] = self.earlier_total
+        if self.obstacles:
+            fields["obstacles"] = [dict(obstacle) for obstacle in self.obstacles]
         fields |= {
             "state": self.state,
             "try_number": self.try_number,

@@ -27,13 +27,22 @@ def continues_on_timeout(state: RequestState) -> bool:
     return action == "auto_approve"
 
 
+def is_objection(state: RequestState | None, options: Sequence[str]) -> bool:
+    """Return whether an earlier answer differs from what a timeout that continues the run would choose."""
+    if state is None or state.kind == "approval" or tuple(options) == (REJECT,):
+        return tuple(options) == (REJECT,)
+    # With other options, it has answered another question of the task.
+    is_offered = not set(options).isdisjoint(state.question.options)
+    return is_offered and set(options) != set(state.defaults or ())
+
+
 def find_overruled_users(
     state: RequestState, turned_away: Sequence[str], earlier_objectors: Sequence[str]
 ) -> list[str]:
     """Return the names of the users whom the timeout would overrule.
 
     :param turned_away: Those who sent an answer in time that was not saved.
-    :param earlier_objectors: Those who rejected an earlier attempt, or were turned away from it.
+    :param earlier_objectors: Those who chose otherwise in an earlier attempt, or were turned away from it.
     """
     if not continues_on_timeout(state):
         return []
@@ -50,7 +59,7 @@ def describe_overruled_users(state: RequestState, names: Sequence[str]) -> str:
     if opened_overdue(state):
         return (
             f"The default was not applied, because the request opened after its due date, and {users} had "
-            "rejected it or tried to answer before. Set a later due date and clear the task to ask again."
+            "objected or tried to answer before. Set a later due date and clear the task to ask again."
         )
     return (
         f"The default was not applied, because {users} sent an answer in time that could not be saved. "

@@ -11,7 +11,12 @@ from itertools import chain
 from pydantic import BaseModel, ConfigDict, Field
 
 from airflow_handoff.hitl import PATCH_FIELDS
-from airflow_handoff.hitl.approvers import compute_escalation_level, join_with_and, list_users_at_level
+from airflow_handoff.hitl.approvers import (
+    compute_escalation_level,
+    join_with_and,
+    list_users_at_level,
+    map_voters_to_delegators,
+)
 from airflow_handoff.hitl.fields import resolve_field_type
 from airflow_handoff.hitl.policy import Rules, needed_approvals, unfilled
 from airflow_handoff.hitl.presentation.result import get_correction_field_names, is_hidden_from_messages
@@ -106,6 +111,16 @@ def can_fill_slot(rules: Rules, votes: Sequence[Vote], user: Respondent) -> bool
     return count_filled_slots(
         rules, (*votes, Vote(chosen_options=(APPROVE,), respondent=user))
     ) > count_filled_slots(rules, votes)
+
+
+def list_awaited_users(state: RequestState, now: datetime) -> list[Respondent]:
+    """Return the eligible users and delegates without a vote, except those of groups that are complete."""
+    slots = {user: delegator or user for user, delegator in map_voters_to_delegators(state, now).items()}
+    users = [user for user, slot in slots.items() if not state.find_vote(slot)]
+    rules = state.policy
+    if state.kind != "approval" or rules is None or not rules.groups:
+        return users
+    return [user for user in users if can_fill_slot(rules, state.votes, slots[user])] or users
 
 
 def describe_vote_to_voter(state: RequestState, user: Respondent) -> str | None:

@@ -328,6 +328,15 @@ class Files(BaseModel):
     files: list[File]
 
 
+class Obstacle(BaseModel):
+    """Something that blocks a request or the tasks after it."""
+
+    code: Literal["paused", "dag_gone", "no_slot", "no_assignee", "no_quorum", "work_blocked"]
+    title: str
+    detail: str
+    remedy: str = Field(description="Who can fix it, and how.")
+
+
 class HandoffFacts(BaseModel):
     """The fields that Handoff adds to Airflow's HITL detail."""
 
@@ -342,6 +351,7 @@ class HandoffFacts(BaseModel):
     answerable_at: datetime | None = Field(description="Earlier answers are delayed until this time.")
     mine: bool = Field(description="Whether the caller may answer.")
     assigned: list[Person]
+    waiting_for: list[Person] = Field(description="The assignees and delegates whose answer is still needed.")
     assigned_checked: bool = Field(
         description="Whether the assignees were verified. False if the auth manager cannot look up users."
     )
@@ -443,10 +453,10 @@ class StoredEntries(BaseModel):
 
 
 class Requests(BaseModel):
-    """A page of Airflow's HITL details, each with two additional fields.
+    """A page of Airflow's HITL details, each with three additional fields.
 
     ``mine`` is true if the caller may answer. ``handoff`` contains Handoff's details, and is null for
-    requests from other providers.
+    requests from other providers. ``obstacles`` lists what blocks the request.
     """
 
     hitl_details: list[dict[str, Any]]

@@ -29,6 +29,7 @@ class Site(ThreadingHTTPServer):
         """Return to a fast connection, on which ada is logged in."""
         self.user = "ada"
         self.latency = 0
+        self.is_down = False
         self.allows_scripts = True
         self.delivers_forms.set()
         self.delivers_answers.set()
@@ -61,6 +62,9 @@ class _Handler(BaseHTTPRequestHandler):
     def _forward(self):
         site = self.server
         site.requested_paths.append(self.path)
+        if site.is_down:
+            self._respond(502, {}, b"")
+            return
         body = self.rfile.read(int(self.headers.get("content-length", 0)))
         if b"confirmed=" in body:
             site.delivers_answers.wait(60)

@@ -7,9 +7,10 @@ from __future__ import annotations
 import pandas as pd
 import pytest
 from dev import supplier_invoices
+from selenium.webdriver import Keys
 from tests.model.browser.tab import Tab, by_label
 from tests.model.browser.users import APPROVE
-from tests.model.reviews import Review
+from tests.model.reviews import Review, payments
 from tests.system.browser import PROGRAMS, Browser
 from tests.system.conftest import axe  # noqa: F401 - a fixture
 from tests.system.pages import faults, keep
@@ -60,3 +61,19 @@ def test_two_bulk_changes_do_not_hide_a_tenfold_amount(airflow, running_site, re
         tab.open()
         check_page("second-approver-finished")
         assert f"Released {20_000 - len(disputed):,} of 20,000 rows" in browser.text()
+
+
+def test_the_button_bar_never_hides_the_focused_cell_on_a_phone(airflow, running_site):
+    measure_overlap = """
+      const control = document.activeElement, bar = document.querySelector('.sticky');
+      if (!control.closest('.grid td')) return null;
+      return control.getBoundingClientRect().bottom - bar.getBoundingClientRect().top"""
+    run = payments(airflow, 50, required_approvals=2)
+    overlaps = []
+    with Browser(prefers_shell=True) as browser:
+        browser.resize(360, 640)
+        Tab(browser, running_site, run.url)
+        for _ in range(130):
+            browser.press(Keys.TAB)
+            overlaps.append(browser.run(measure_overlap))
+    assert max(overlap for overlap in overlaps if overlap is not None) <= 0

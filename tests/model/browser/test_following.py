@@ -11,6 +11,8 @@ from tests.model.browser.tab import Tab
 from tests.model.browser.users import APPROVE
 from tests.model.release import add_release_tasks
 
+from airflow_handoff.operators.hitl import HITLEntryOperator
+
 # A page that opens by itself ignores clicks at first.
 IS_SETTLED = "return document.getAnimations().length === 0"
 # Returning to a tab polls at once.
@@ -29,22 +31,63 @@ def inbox(run, site, browser):
     return Tab(browser, site, f"/handoff/inbox?dag={run.dag_id}&order=subject")
 
 
-def test_the_release_dag_takes_five_clicks_or_keys(airflow, run, inbox, site, browser):
+@pytest.fixture
+def busy_inbox(airflow, run, site, browser):
+    """Three runs, of which the oldest waits at "Release?", a paused Dag and another Dag."""
+
+    def add_long_form():
+        params = {"reason": f"Needed for {run.dag_id}, " + "and for more " * 40, "amount": 99_000.5}
+        HITLEntryOperator(task_id="ask", subject="Resize the cluster? " * 8, params=params)
+
+    paused = Payments(airflow, add_long_form)
+    paused.call("admin", "PATCH", f"/api/v2/dags/{paused.dag_id}", is_paused=True)
+    run.answer("region", "US")
+    run.answer("notes", "OK")
+    for run_id in ("S", "T"):
+        run.call("rita", "POST", run.path.removesuffix("/R"), dag_run_id=run_id, logical_date=None)
+    Payments(airflow, add_long_form)
+    return Tab(browser, site, f"/handoff/inbox?text={run.dag_id}")
+
+
+@pytest.mark.parametrize("run_id", ["T", pytest.param("S", marks=pytest.mark.full)])
+@pytest.mark.parametrize(
+    "task_ids", [("notes", "region"), pytest.param(("region", "notes"), marks=pytest.mark.full)], ids="-".join
+)
+def test_the_release_dag_takes_five_clicks_or_keys(airflow, run, busy_inbox, site, browser, run_id, task_ids):
+    inbox = busy_inbox
+
+    def read_other_states():
+        with site.lock:
+            return [ti.state for ti in airflow.task_instances(run.dag_id) if ti.run_id != run_id]
+
     def wait_for_text(text):
         with site.lock:
             airflow.advance(run.dag_id)
         browser.until(text, lambda: text in browser.text() and browser.run(IS_SETTLED))
 
-    inbox.submit(".title a")
-    browser.find("#field-0").send_keys(Keys.END)
-    inbox.press_enter()
-    inbox.submit("[value=EU]")
+    other_states = read_other_states()
+    assert inbox.read_texts(".list .badge.bad") == ["Dag is paused"]
+    inbox.submit(f".title a[href*='run_id={run_id}&task_id={task_ids[0]}']")
+    for task_id in task_ids:
+        if task_id == "region":
+            inbox.submit("[value=EU]")
+        else:
+            browser.find("#field-0").send_keys(Keys.END)
+            inbox.press_enter()
     wait_for_text("Approve continues with route")
     inbox.submit(APPROVE)
     wait_for_text("the task that you choose")
     inbox.submit("[value=announce]")
     wait_for_text("The run has finished.")
     assert "View the run" in browser.text()
+    assert read_other_states() == other_states
+
+
+def test_the_inbox_says_when_the_server_cannot_be_reached(inbox, site, browser):
+    site.is_down = True
+    browser.until("warning", lambda: browser.run(SHOW_TAB) or "cannot be reached" in browser.text())
+    site.is_down = False
+    browser.until("recovery", lambda: browser.run(SHOW_TAB) or "cannot be reached" not in browser.text())
 
 
 @pytest.mark.full
@@ -77,7 +120,8 @@ def test_the_inbox_keeps_a_selection_and_the_row_under_the_pointer(run, inbox, s
 def test_typed_text_keeps_the_next_request_from_opening(airflow, run, site, browser):
     run.answer("notes", "OK")
     inbox = Tab(browser, site, f"/handoff/inbox?dag={run.dag_id}")
-    inbox.submit(".title a")
+    with inbox.expect_page():  # "Review one by one" ends in the list.
+        browser.open(f"{site.url}/handoff/next?list=review%3D1%26dag%3D{run.dag_id}")
     inbox.submit("[value=EU]")
     inbox.type("[name=text]", "typed")
     with site.lock:

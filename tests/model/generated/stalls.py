@@ -1,4 +1,4 @@
-"""Keep a woken task from starting while users answer and its deadline passes."""
+"""Keep a woken task from starting while users answer or withdraw, and its deadline passes."""
 
 from __future__ import annotations
 
@@ -13,6 +13,8 @@ from airflow.utils.session import create_session
 from tests.model.generated import channels, rules
 from tests.model.generated.channels import CHANNELS, Answer
 from tests.model.generated.history import now
+from tests.model.generated.rules import require
+from tests.model.run import Forms
 
 _SERVICES = "airflow_handoff.server.services.answers"
 
@@ -33,12 +35,38 @@ def stall_task(history, ti):
             answer = Answer(choose.choice(users or rules.USERS[:7]), yes, channel=choose.choice(CHANNELS))
             is_saved = history.answer_once(ti, answer)
             history.reached["answer to a woken task"] += is_woken and is_saved
+        is_withdrawn = choose.random() < 0.5 and _withdraw(history, ti)
+        history.reached["withdrawal from a woken task"] += is_woken and is_withdrawn
         history.wait(choose.choice((0, 10, 10, 10)))
     # An answer that was saved long ago may begin a round only now.
     request.states |= {
         replace(state, opened=now()) for state in request.states if state.round > 1 and not state.votes
     }
     history.advance()
+    if is_withdrawn:
+        require(_read_state(history, ti) in ("failed", "skipped"), "withdrawal overruled", ti.task_id)
+
+
+def _withdraw(history, ti):
+    """Let the requester withdraw, which must succeed while the request is undecided and not overdue."""
+    request = history.request(ti)
+    requester = history.runs[ti.run_id].requester
+    shown_round = history.question(ti)[1]
+    is_open = all(state.outcome is None and state.round == shown_round for state in request.states)
+    if not is_open or any(request.is_late(now())):
+        return False
+    query = {"dag_id": ti.dag_id, "run_id": ti.run_id, "task_id": ti.task_id, **channels.position(ti)}
+    page = history.airflow.call(requester, "GET", "/handoff/answer", params=query)
+    forms = [form for form in Forms(page.text).forms if "/withdraw" in form[0]]
+    require(forms, "withdrawal not offered", request.states)
+    action, values = forms[0]
+    response = history.airflow.call(requester, "POST", action, data=values)
+    history.log.append(f"{requester} withdraws {ti.task_id}[{ti.map_index}] -> {response.status_code}")
+    require(response.status_code == 303, "withdrawal refused", request.states)
+    request.states = {replace(state, outcome="failed") for state in request.states}
+    if _read_state(history, ti) == "failed":
+        history.runs[ti.run_id].set_state(request.node, ti.map_index, "failed", by_op=False)
+    return True
 
 
 def _list_causes(node):
@@ -62,6 +90,11 @@ def _lose_event_of_vote(history, ti):
     """A triggerer has read the row before the answer was saved, and writes its timeout afterwards."""
     history.request(ti).may_time_out_later = True  # The task postpones its timeout for the vote.
     history.decide(ti, history.random.random() < 0.5)
+    replace_event_with_timeout(ti)
+
+
+def replace_event_with_timeout(ti):
+    """Overwrite the event of a woken task, as a late trigger does."""
     with create_session(scoped=False) as session:
         task = session.get(TaskInstance, ti.id)
         if task.state == "scheduled":

@@ -40,7 +40,11 @@ SENTENCES = [
         {"policy": ApprovalPolicy(on_reject="fail")},
         f"{CONTINUES} Reject fails this task.",
     ),
-    ("HITLBranchOperator", {"options_mapping": {"pay": "wait"}}, "Your answer continues with wait"),
+    (
+        "HITLBranchOperator",
+        {"options_mapping": {"pay": "wait"}},
+        "Afterwards, the run continues with the task wait",
+    ),
 ]
 
 

@@ -76,6 +76,7 @@ def test_traced_invalid_answers_are_limited(monkeypatch: pytest.MonkeyPatch) -> 
             phase=TaskPhase.CLOSED,
             accepts_answer=False,
             is_paused=False,
+            is_late=lambda _arrived_at: False,
         )
 
     monkeypatch.setattr(answer.telemetry, "record_answer_error", note)

@@ -18,6 +18,7 @@ from dev import rows
 from dev.harness import mock_supervisor
 from pydantic import BaseModel, field_validator
 from sqlalchemy import delete, select
+from tests.tiers import list_seeds
 from tests.unit.results.approvals import Approval
 from tests.unit.results.corpus import CORPUS, KEYED, describe_value, pass_plainly
 from tests.unit.results.generated_tables import GeneratedTable, sum_amounts
@@ -45,7 +46,7 @@ def server(api, tmp_path, monkeypatch):
     return Server(api, tmp_path)
 
 
-@pytest.mark.parametrize("seed", [pytest.param(n, marks=[pytest.mark.full] * (n >= 6)) for n in range(210)])
+@pytest.mark.parametrize("seed", list_seeds(ci=range(6), full=60, matrix=210))
 def test_a_generated_table_goes_the_whole_way(server, driver, seed):
     """Each step has the rows and the sums that the generator expects."""
     table = GeneratedTable(seed)

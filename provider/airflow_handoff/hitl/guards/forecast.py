@@ -59,12 +59,6 @@ class Forecast(NamedTuple):
     is_summarized: bool = False
 
 
-def list_relevant_tasks(graph: Graph, node: Node) -> set[str]:
-    """Return the tasks whose states :func:`forecast_options` needs."""
-    parents = (graph.nodes[name].parents for name in node.children)
-    return set(node.children).union(*parents) - {node.task_id}
-
-
 def is_predictable(node: Node) -> bool:
     """Return whether the routing of a task follows from its arguments."""
     return node.arguments.get("_task_module") in _KNOWN_MODULES and not node.loop

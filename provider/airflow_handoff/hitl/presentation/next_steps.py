@@ -22,22 +22,45 @@ class Part(NamedTuple):
 
     text: str
     is_task: bool = False
+    #: The tasks that the text only counts.
+    omitted: Sequence[str] = ()
 
 
 def describe_forecasts(
-    state: RequestState, forecasts: Mapping[str, Forecast], *, shows_names: bool
+    state: RequestState,
+    forecasts: Mapping[str, Forecast],
+    unaffected: Sequence[str] = (),
+    *,
+    shows_names: bool,
 ) -> list[Part]:
     """Return a sentence for each option that has an effect, or one for all if that says as much.
 
+    :param unaffected: The downstream tasks that run after every answer.
     :param shows_names: Whether the user may know the task IDs. Otherwise the tasks are only counted.
     """
     options = state.question.options
     is_complete = len(forecasts) == len(options)
     if is_complete and len(set(forecasts.values())) == 1:
-        subject = {"approval": "Either answer"}.get(state.kind, "Your answer")
+        subject = "Either answer" if state.kind == "approval" else "Afterwards, the run"
         if _needs_several_votes(state):
             subject = "Once this is decided, the run"
-        return _build_sentence(subject, forecasts[options[0]], shows_names)[:-1]
+        return _build_sentence(
+            subject, forecasts[options[0]], shows_names, says_task=state.kind != "approval"
+        )[:-1]
+    parts = _describe_options(state, forecasts, shows_names)
+    if unaffected:
+        verb = "runs" if len(unaffected) == 1 else "run"
+        ending = "either way" if len(options) == 2 else "whatever you choose"
+        parts += [*_list_tasks(unaffected, shows_names), Part(f" {verb} {ending}."), Part(" ")]
+    return parts[:-1]
+
+
+def _describe_options(
+    state: RequestState, forecasts: Mapping[str, Forecast], shows_names: bool
+) -> list[Part]:
+    """Return the sentences for options with different effects, each followed by a space."""
+    options = state.question.options
+    is_complete = len(forecasts) == len(options)
     is_self_evident = all(forecast.continued == (option,) for option, forecast in forecasts.items())
     has_many_choices = state.question.multiple or len(options) > _MAX_DESCRIBED_OPTIONS
     if state.kind == "branch" and (is_self_evident or has_many_choices):
@@ -48,14 +71,17 @@ def describe_forecasts(
     for option, forecast in forecasts.items():
         parts += _build_sentence(_name_option(state, option), forecast, shows_names, last_named)
         last_named = () if forecast.skipped else forecast.continued
-    return parts[:-1]
+    return parts
 
 
 def _describe_any_branch(forecasts: Collection[Forecast], noun: str) -> list[Part]:
     if not all(forecast.continued and forecast.skipped for forecast in forecasts):
         return []
     condition = _CONDITION if any(forecast.is_conditional for forecast in forecasts) else ""
-    return [Part(f"The run continues with the {noun} that you choose{condition}, and skips the others.")]
+    return [
+        Part(f"The run continues with the {noun} that you choose{condition}, and skips the others."),
+        Part(" "),
+    ]
 
 
 def _needs_several_votes(state: RequestState) -> bool:
@@ -74,17 +100,25 @@ def _name_option(state: RequestState, option: str) -> str:
 
 
 def _build_sentence(
-    subject: str, forecast: Forecast, shows_names: bool, last_named: Sequence[str] = ()
+    subject: str,
+    forecast: Forecast,
+    shows_names: bool,
+    last_named: Sequence[str] = (),
+    *,
+    says_task: bool = False,
 ) -> list[Part]:
     """Return a sentence followed by a space, or nothing if the option has no known effect.
 
     :param last_named: The tasks that a pronoun would refer to.
+    :param says_task: Whether to add the word "task", so that an ID such as ``approve`` is not read as a verb.
     """
     parts: list[Part] = []
     if forecast.fails:
         parts = [Part(" fails this task")]
     if forecast.continued:
         verb = "goes to" if forecast.is_summarized else "continues with"
+        if says_task and shows_names:
+            verb += " the task" if len(forecast.continued) == 1 else " the tasks"
         parts += [
             Part(f", and {verb} " if parts else f" {verb} "),
             *_list_tasks(forecast.continued, shows_names),
@@ -105,7 +139,7 @@ def _list_tasks(task_ids: Sequence[str], shows_names: bool) -> list[Part]:
         return [Part(format_count_with_noun(len(task_ids), "task"))]
     items = [Part(task_id, is_task=True) for task_id in task_ids[:MAX_NAMED_TASKS]]
     if len(task_ids) > MAX_NAMED_TASKS:
-        items.append(Part(f"{len(task_ids) - MAX_NAMED_TASKS:,} more"))
+        items.append(Part(f"{len(task_ids) - MAX_NAMED_TASKS:,} more", omitted=task_ids[MAX_NAMED_TASKS:]))
     parts = [items[0]]
     for number, item in enumerate(items[1:], 2):
         parts += [Part(" and " if number == len(items) else ", "), item]

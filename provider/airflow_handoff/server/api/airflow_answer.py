@@ -6,6 +6,7 @@ import functools
 import json
 import logging
 from collections.abc import AsyncIterator
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from fastapi import Depends, Request, Response
@@ -24,6 +25,7 @@ from airflow_handoff.server.limits import RequestLimitsMiddleware
 from airflow_handoff.server.middleware import airflow_ui
 from airflow_handoff.server.services.answers import shown_question
 from airflow_handoff.server.services.answers.answer import AnswerService
+from airflow_handoff.server.services.answers.shown_question import ShownQuestion
 from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.audit import masking
 
@@ -48,10 +50,8 @@ async def _receive_airflow_answer(
     airflow: Client,
 ) -> Response:
     inputs = dict(payload.params_input)  # type: ignore[attr-defined]
-    expected = {
-        **_extract_question_marker(request, inputs),
-        "asked_at": getattr(payload, "request_created_at", None),
-    }
+    asked_at = getattr(payload, "request_created_at", None)
+    expected = replace(_extract_question_marker(request, inputs), asked_at=asked_at)
     submission = Submission(user, tuple(payload.chosen_options), inputs, "airflow", expected)  # type: ignore[attr-defined]
     task_key = TaskKey(
         dag_id, dag_run_id, task_id, map_index, records.Region.from_mapping(request.query_params)
@@ -105,17 +105,17 @@ def _record_refusal(request: Request, user: BaseUser, body: bytes) -> None:
         log.exception("Could not write the audit log entry for a refused answer to %s", task_id)
 
 
-def _extract_question_marker(request: Request, inputs: dict[str, Any]) -> dict[str, Any]:
+def _extract_question_marker(request: Request, inputs: dict[str, Any]) -> ShownQuestion:
     """Return the client's marker for the question that it displayed."""
     marker = inputs.pop(shown_question.FIELD, None)
-    if blanks := shown_question.extract_marker_spaces(request.path_params["map_index"]):
-        return {"blanks": blanks}
+    if spaces := shown_question.extract_marker_spaces(request.path_params["map_index"]):
+        return ShownQuestion(marker_spaces=spaces)
     if marker is None:
         headers = request.headers
         cookies = request.cookies
         marker = headers.get(shown_question.HEADER) or cookies.get(shown_question.COOKIE)
     if marker is None:
-        return {}
+        return ShownQuestion()
     return shown_question.parse_marker(marker)
 
 

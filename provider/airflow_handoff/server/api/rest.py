@@ -28,6 +28,7 @@ from airflow_handoff.server.pages.request import stages
 from airflow_handoff.server.services import downloads
 from airflow_handoff.server.services.answers import callbacks
 from airflow_handoff.server.services.answers.answer import AnswerService
+from airflow_handoff.server.services.answers.shown_question import ShownQuestion
 from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.audit import decisions, reading
 from airflow_handoff.server.services.lists import listing, runs
@@ -160,7 +161,7 @@ def _build_submission(
             raise ApiError(400, "The comment was sent twice. Set either comment or data.comment.")
         inputs[COMMENT] = body.comment
     return Submission(
-        user, chosen_options, inputs, channel, {"digest": body.digest, "try_number": body.try_number}
+        user, chosen_options, inputs, channel, ShownQuestion(digest=body.digest, try_number=body.try_number)
     )
 
 
@@ -276,7 +277,7 @@ async def show_request(
     task_key = TaskKey(dag_id, run_id, task_id, map_index, iteration)
     detail = await listing.read_hitl_detail(task_key, try_number, user, airflow)
     if earlier and try_number is None:
-        detail["earlier"] = await run_in_threadpool(stages.list_earlier_answers, task_key, user)
+        detail |= await run_in_threadpool(stages.describe_earlier_answers, task_key, user)
     return detail
 
 

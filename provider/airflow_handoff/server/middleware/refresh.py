@@ -17,7 +17,9 @@ from airflow_handoff.compat.versions import HAS_REPLACED_QUESTIONS
 from airflow_handoff.hitl.question import RESUMES_KEY, Respondent
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
 from airflow_handoff.server.services.audit import reading, recording
-from airflow_handoff.server.services.request import is_handled_by_handoff
+from airflow_handoff.server.services.obstacles import check_assignees
+from airflow_handoff.server.services.request import StoredRequest, is_handled_by_handoff
+from airflow_handoff.server.services.users.availability import Availability
 from airflow_handoff.server.services.users.respondents import describe_unknown_user, find_unknown_users
 
 log = logging.getLogger(__name__)
@@ -57,14 +59,17 @@ def _replace_question(exchange: Exchange, ti_id: str, question: dict[str, Any]) 
 
 
 def _record_unknown_assignees(record: records.RequestRecord, upsert: dict[str, Any]) -> None:
-    """Write an audit log entry for assignees that match no user.
+    """Write an audit log entry for assignees that match no user, or if none of them may answer.
 
     Airflow checks assignees only when a user answers, so a typo would otherwise go unnoticed until then.
     """
     unknown_assignees = find_unknown_users(map(Respondent.from_value, upsert.get("assigned_users") or ()))
-    if not unknown_assignees:
+    if unknown_assignees:
+        detail = " ".join(map(describe_unknown_user, unknown_assignees))
+    elif obstacle := check_assignees(StoredRequest(record, state=None), Availability()):
+        detail = obstacle.detail
+    else:
         return
-    detail = " ".join(map(describe_unknown_user, unknown_assignees))
     earlier_entries = reading.read_entries_by_kind(record.task_key, entries.UnknownAssignee, limit=1000)
     reported_details = {
         entry.details.detail for entry in earlier_entries if entry.details.ti_id == record.ti_id

@@ -116,7 +116,11 @@ async def answer_page(request: Request, task_key: TaskKeyParam, user: User, sent
     notice = forms.read_notice(sent, user)
     if notice and notice.get("back") == build_page_url(request, stored_request.record):
         notice["back"] = ""
-    return await run_in_threadpool(_render_request_page, request, stored_request, user, notice=notice)
+    answered_run = notice.get("run") if notice else None
+    has_run_changed = answered_run not in (None, [record.dag_id, record.run_id])
+    return await run_in_threadpool(
+        _render_request_page, request, stored_request, user, notice=notice, has_run_changed=has_run_changed
+    )
 
 
 @router.get("/record")
@@ -136,6 +140,7 @@ async def send_withdrawal(request: Request, task_key: TaskKeyParam, user: User, 
             stored_request, form_data.get("ti_id", ""), form_data.get("note", ""), user, airflow
         )
     except ApiError as error:
+        stored_request = await _load_readable_request(task_key, user)
         return await run_in_threadpool(
             _render_request_page, request, stored_request, user, error.status, error=error
         )
@@ -205,23 +210,27 @@ async def send_answer(request: Request, task_key: TaskKeyParam, user: User, airf
         return await run_in_threadpool(
             _render_with_input, request, await _load_readable_request(task_key, user), user, form_data, error
         )
-    return await run_in_threadpool(_redirect_after_answer, request, stored_request, submission)
+    return await run_in_threadpool(_redirect_after_answer, request, stored_request, user, submission)
 
 
-def _redirect_after_answer(request: Request, stored_request: StoredRequest, answer: Submission) -> Response:
-    """Go to the next request of a list. A table stays open instead, because its page has the receipt."""
+def _redirect_after_answer(
+    request: Request, stored_request: StoredRequest, user: BaseUser, answer: Submission
+) -> Response:
+    """Stay with the run, except during "Review one by one". A table stays open for its receipt."""
     page_url = build_page_url(request, stored_request.record)
     position = lists.build_navigation(request).get("list")
-    draft_key = browser_storage.build_storage_key(stored_request.record, answer.user)
+    draft_key = browser_storage.build_storage_key(stored_request.record, user)
     run = (stored_request.record.dag_id, stored_request.record.run_id)
     if stored_request.state and stored_request.state.table:
-        notice = forms.build_notice_query(answer.user, "Answer saved.", forget=draft_key, run=run)
+        notice = forms.build_notice_query(user, "Answer saved.", forget=draft_key, run=run)
         return RedirectResponse("&".join(filter(None, (page_url, position, notice))), 303)
     text = receipt.confirm_answer(stored_request, answer, read_browser_formats(request))
-    notice = forms.build_notice_query(answer.user, "Answer saved:", text, draft_key, page_url, run)
-    if position:
+    notice = forms.build_notice_query(user, "Answer saved:", text, draft_key, page_url, run)
+    if lists.is_reviewing_list(request):
         return RedirectResponse(f"{get_base_path(request)}/next?{position}&{notice}", 303)
-    return RedirectResponse(f"{page_url}&{notice}", 303)
+    if position and (next_request := progress.find_next_request(user, *run)):
+        page_url = build_page_url(request, next_request.record)
+    return RedirectResponse("&".join(filter(None, (page_url, position, notice))), 303)
 
 
 def _render_with_input(

@@ -23,6 +23,7 @@ from airflow_handoff.server.pages.localization import (
     format_relative_time,
     read_browser_formats,
 )
+from airflow_handoff.server.pages.run_names import format_run_name
 
 #: Nothing from other hosts, no inline scripts, and no frames outside of Airflow.
 CONTENT_SECURITY_POLICY = (
@@ -46,6 +47,7 @@ def _get_jinja_environment() -> jinja2.Environment:
         recent=format_recent_time,
         due=format_deadline,
         datetime=format_datetime,
+        run_name=format_run_name,
         number=_format_count,
     )
     return environment

@@ -36,6 +36,7 @@ from airflow_handoff.server.pages.status import read_closure_reason, read_status
 from airflow_handoff.server.scope import HIDDEN_QUERY_KEY
 from airflow_handoff.server.services import signing
 from airflow_handoff.server.services.answers.answer import MAX_VOTE_ATTEMPTS, AnswerService
+from airflow_handoff.server.services.answers.shown_question import ShownQuestion
 from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.audit import reading
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
@@ -338,7 +339,7 @@ async def answer_link(request: Request) -> Response:
         ):
             raise ApiError(403, f"This link is for {' or '.join(map(repr, allowed_options))} only.")
         # The signed claims identify the question, not the form's hidden fields.
-        expected = {"ti_id": link.claim.ti_id, "digest": link.claim.digest}
+        expected = ShownQuestion(ti_id=link.claim.ti_id, digest=link.claim.digest)
         submission = await run_in_threadpool(_build_submission, link, form_data, stored_request)
         await AnswerService.from_settings().submit_answer(
             stored_request.task_key, replace(submission, expected=expected)
@@ -360,7 +361,7 @@ def _build_submission(
     if form_data.getlist("option") != [REJECT]:
         raise ApiError(409, "This link has already been used to answer.", code="link_used")
     comment = form_input.read_comment(form_data)
-    expected = {"ti_id": link.claim.ti_id, "digest": link.claim.digest}
+    expected = ShownQuestion(ti_id=link.claim.ti_id, digest=link.claim.digest)
     values = {COMMENT: comment} if comment else {}
     return Submission(link.user, (REJECT,), values, "link", expected)
 

@@ -18,6 +18,7 @@ from airflow_handoff.hitl.values import shorten_text
 from airflow_handoff.server.caller import User
 from airflow_handoff.server.pages.html import build_page_url, get_base_path
 from airflow_handoff.server.services.lists import inbox
+from airflow_handoff.server.services.request import StoredRequest
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
@@ -56,15 +57,21 @@ def build_follow_links(
     return FollowLinks(f"{get_base_path(request)}/progress?{query}", run_path)
 
 
+def find_next_request(user: BaseUser, dag_id: str, run_id: str) -> StoredRequest | None:
+    """Return a run's oldest request that waits for the user. Blocks on the database."""
+    filters = RequestFilters(dag_ids=[dag_id], run_id=run_id)
+    requests = inbox.list_requests(user, "mine", filters, "oldest", limit=1, offset=0).requests
+    return requests[0] if requests else None
+
+
 @router.get("/progress")
 def report_progress(request: Request, dag_id: _Identifier, run_id: _Identifier, user: User) -> Response:
     """Return the run's oldest request that waits for the user, or else whether the run has ended."""
-    filters = RequestFilters(dag_ids=[dag_id], run_id=run_id)
-    if waiting := inbox.list_requests(user, "mine", filters, "oldest", limit=1, offset=0).requests:
-        url = build_page_url(request, waiting[0].record)
+    if waiting := find_next_request(user, dag_id, run_id):
+        url = build_page_url(request, waiting.record)
         if "list" in request.query_params:
             url += f"&{urlencode({'list': request.query_params['list']})}"
-        return JSONResponse({"next": {"url": url, "subject": shorten_text(waiting[0].question.subject, 120)}})
+        return JSONResponse({"next": {"url": url, "subject": shorten_text(waiting.question.subject, 120)}})
     runs = records.read_runs(run_id, dag_id)
     ending = _ENDINGS.get(runs[0].state) if runs else None
     if ending and apiserver.may_access(user, "GET", "RUN", dag_id):

@@ -8,11 +8,11 @@ from typing import NamedTuple
 
 from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import requesters
-from airflow_handoff.hitl.approvers import join_with_and, map_voters_to_delegators
+from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.policy import needed_approvals
 from airflow_handoff.hitl.presentation.text import describe_run_trigger
 from airflow_handoff.hitl.question import APPROVE, REJECT, Vote
-from airflow_handoff.hitl.votes import can_fill_slot, count_filled_slots
+from airflow_handoff.hitl.votes import count_filled_slots
 from airflow_handoff.server.pages.users import DisplayNames
 from airflow_handoff.server.services import quorum
 from airflow_handoff.server.services.answers import withdrawal
@@ -79,13 +79,15 @@ def read_status(request: StoredRequest, names: DisplayNames | None = None) -> St
         return Status(
             "closed", "This request is not open. Its task was cleared or retried and will ask again."
         )
+    # A withdrawal can fail the task before it has counted the vote in its row.
+    may_be_withdrawn = request.is_withdrawn or (row.responded_at and request.record.state == "failed")
+    if may_be_withdrawn and (withdrawal_message := withdrawal.read_withdrawal_message(request)):
+        return Status("closed", withdrawal_message)
     if row.responded_at is not None:
         respondent_name = names[row.responded_by["name"]] if row.responded_by else None
         return build_answer_status(row.chosen_options, respondent_name)
     if status is RequestStatus.OVER:
         return Status("closed", read_closure_reason(request))
-    if status is RequestStatus.BUSY and (withdrawal_message := withdrawal.read_withdrawal_message(request)):
-        return Status("closed", withdrawal_message)
     return Status("pending", _describe_pending_assignees(request, names))
 
 
@@ -158,22 +160,16 @@ def _describe_pending_assignees(request: StoredRequest, display_names: DisplayNa
         return f"Waiting for {_join_names(names, 'or', display_names)}"
     if state.callback is not None:
         return "Waiting for a callback"
-    slots = {user: delegator or user for user, delegator in map_voters_to_delegators(state, now).items()}
-    slots = {user: slot for user, slot in slots.items() if not state.find_vote(slot)}
+    users = request.list_awaited_users(now)
     approval_count = 0
     needed_count = 1
     rules = state.policy
     if state.kind == "approval" and rules is not None:
         approval_count = count_filled_slots(rules, state.votes)
         needed_count = needed_approvals(rules)
-        if rules.groups:
-            useful_slots = {
-                user: slot for user, slot in slots.items() if can_fill_slot(rules, state.votes, slot)
-            }
-            slots = useful_slots or slots
-    conjunction = "and" if needed_count - approval_count >= len(slots) else "or"
-    assignees = _join_names([user.name for user in slots], conjunction, display_names)
-    if approval_count and not slots:
+    conjunction = "and" if needed_count - approval_count >= len(users) else "or"
+    assignees = _join_names([user.name for user in users], conjunction, display_names)
+    if approval_count and not users:
         assignees = "another approver"
     if needed_count > 1:
         return f"Waiting for {assignees}, {approval_count} of {needed_count}"

@@ -82,6 +82,15 @@ def search_usernames(text: str) -> list[str]:
     ]
 
 
+def list_lowercase_aliases(text: str) -> frozenset[str]:
+    """Return all names of the users that a username, an email address or part of a full name matches."""
+    matches = accounts.find_accounts([text]) or accounts.find_accounts(search_usernames(text))
+    names = {text}
+    for account in matches.values():
+        names.update((account.id, account.username, account.email))
+    return frozenset(name.lower() for name in names if name)
+
+
 def resolve_username(text: str) -> str:
     """Return the username for a username, email address or full name, ignoring case.
 

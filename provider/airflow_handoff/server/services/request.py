@@ -13,7 +13,7 @@ from airflow_handoff._schema.envelopes import strip_envelopes, unwrap_mapping
 from airflow_handoff._store import answers, dags, records
 from airflow_handoff._store.records import SUSPENDED_STATES, RequestRecord, TaskKey
 from airflow_handoff.exceptions import HandoffError, UnknownStateVersion
-from airflow_handoff.hitl import approvers, events
+from airflow_handoff.hitl import approvers, events, votes
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.intake import ACCEPTING_PHASES, WOKEN_PHASES, TaskPhase
 from airflow_handoff.hitl.presentation.result import ENGLISH, render_full_body
@@ -193,9 +193,47 @@ class StoredRequest:
     @property
     def is_paused(self) -> bool:
         """Whether the task has been woken, and cannot start until its Dag is unpaused."""
-        record = self.record
-        # `airflow dags test` also runs the tasks of a paused Dag.
-        return record.dag_paused and record.state == "scheduled" and record.triggered_by != "test"
+        return self.is_dag_paused and self.record.state == "scheduled"
+
+    @property
+    def is_dag_paused(self) -> bool:
+        """Whether the Dag is paused. That does not affect a run of ``airflow dags test``."""
+        return self.record.dag_paused and self.record.triggered_by != "test"
+
+    @property
+    def is_withdrawn(self) -> bool:
+        """Whether the task has been woken to announce a withdrawal."""
+        return self.status is RequestStatus.BUSY and isinstance(self._parse_resume_event(), events.Withdrawn)
+
+    @property
+    def is_pending(self) -> bool:
+        """Whether the request is open, or will be once its task has processed a vote or a timer."""
+        if (status := self.status) is RequestStatus.BUSY:
+            return self.state is not None and not self.is_withdrawn
+        return status is RequestStatus.OPEN or self.vote_being_counted is not None
+
+    def is_late(self, arrived_at: datetime) -> bool:
+        """Return whether an answer arrived after the deadline, which a running task may still move."""
+        deadline = None
+        if self.state:
+            deadline = self.state.deadline
+        elif self.record.non_python:
+            deadline = self.record.times_out_at
+        return deadline is not None and arrived_at > deadline
+
+    def list_current_assignees(self, now: datetime) -> list[Respondent]:
+        """Return the assignees and delegates whom the policy lets answer, or else all of them."""
+        state = self.state
+        if state is None:
+            return list(self.question.assigned_users)
+        eligible_users = approvers.map_voters_to_delegators(state, now) if state.policy else ()
+        return list(eligible_users or approvers.list_assignees_and_delegates(state, now))
+
+    def list_awaited_users(self, now: datetime) -> list[Respondent]:
+        """Return the assignees and delegates whose answer is still needed."""
+        if self.state is None or self.state.policy is None:
+            return self.list_current_assignees(now)
+        return votes.list_awaited_users(self.state, now)
 
     @property
     def question_number(self) -> int:

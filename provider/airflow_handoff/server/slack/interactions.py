@@ -28,6 +28,7 @@ from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages.request.receipt import describe_answer
 from airflow_handoff.server.services.answers.answer import AnswerService, NotSavedYet
+from airflow_handoff.server.services.answers.shown_question import ShownQuestion
 from airflow_handoff.server.services.answers.validation import (
     Submission,
     evaluate_answer,
@@ -299,5 +300,5 @@ def _build_submission(interaction: Interaction) -> tuple[StoredRequest, Submissi
     if comment := inputs.get(COMMENT, "").strip():
         values[COMMENT] = comment
     return request, Submission(
-        user, chosen_options, values, "slack", {"ti_id": str(click.ti_id), "digest": click.digest}
+        user, chosen_options, values, "slack", ShownQuestion(ti_id=str(click.ti_id), digest=click.digest)
     )

@@ -23,6 +23,7 @@ from airflow_handoff.server.pages.drafts.table_draft import Draft, DraftResult, 
 from airflow_handoff.server.pages.localization import read_submitted_formats
 from airflow_handoff.server.pages.request.controls import Form, TableControl, quote_texts
 from airflow_handoff.server.pages.table import index, selection
+from airflow_handoff.server.services.answers.shown_question import ShownQuestion
 from airflow_handoff.server.services.answers.validation import (
     Submission,
     build_outdated_error,
@@ -296,7 +297,7 @@ def build_submission(
         values |= user_input.draft_result.patch.to_form_values(current_request.question.form)
     if comment := read_comment(form_data):
         values[COMMENT] = comment
-    expected = {"ti_id": form_data.get("ti_id", ""), "digest": form_data.get("digest", "")}
+    expected = ShownQuestion(ti_id=form_data.get("ti_id", ""), digest=form_data.get("digest", ""))
     return Submission(user, user_input.options, values, channel, expected)
 
 

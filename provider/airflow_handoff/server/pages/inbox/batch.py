@@ -11,9 +11,9 @@ import contextlib
 import json
 import textwrap
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from datetime import datetime, timezone
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 from uuid import UUID
 
 from pydantic import TypeAdapter
@@ -32,6 +32,7 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.services.answers.answer import AnswerService, NotSavedYet
 from airflow_handoff.server.services.answers.saving import AcceptedAnswer
+from airflow_handoff.server.services.answers.shown_question import ShownQuestion
 from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.request import StoredRequest
 
@@ -149,7 +150,7 @@ def encode_selection(request: StoredRequest) -> str:
     return base64.urlsafe_b64encode(json.dumps(selection).encode()).decode().rstrip("=")
 
 
-def decode_selection(text: str) -> tuple[TaskKey, dict[str, Any]]:
+def decode_selection(text: str) -> tuple[TaskKey, ShownQuestion]:
     """Decode the value of a checkbox."""
     try:
         selection = _SELECTION_ADAPTER.validate_json(decode_unpadded_base64(text), strict=True)
@@ -159,12 +160,12 @@ def decode_selection(text: str) -> tuple[TaskKey, dict[str, Any]]:
     task_key = TaskKey(
         selection.dag_id, selection.run_id, selection.task_id, selection.map_index, selection.iteration
     )
-    return task_key, {"ti_id": selection.ti_id, "digest": selection.digest}
+    return task_key, ShownQuestion(ti_id=selection.ti_id, digest=selection.digest)
 
 
 def _load_selected_requests(
     checkbox_values: Sequence[str], user: BaseUser
-) -> tuple[dict[str, tuple[StoredRequest, dict[str, Any]]], dict[str, bool]]:
+) -> tuple[dict[str, tuple[StoredRequest, ShownQuestion]], dict[str, bool]]:
     """Load the selected requests with their expected questions. Invalid values are reported later.
 
     :returns: The requests, and whether *user* may answer requests of each Dag.
@@ -175,7 +176,7 @@ def _load_selected_requests(
             selections[checkbox_value] = decode_selection(checkbox_value)
     # Look up by attempt ID, because finding many map indexes of a large mapped task takes seconds.
     records_by_key = {
-        task_key: records.read_attempt(expected["ti_id"]) for task_key, expected in selections.values()
+        task_key: records.read_attempt(str(expected.ti_id)) for task_key, expected in selections.values()
     }
     rows = [record for record in records_by_key.values() if record]
     rows += records.read_requests([task_key for task_key, record in records_by_key.items() if record is None])
@@ -215,7 +216,7 @@ async def answer_selected_requests(
     service = AnswerService.from_settings()
     semaphore = asyncio.Semaphore(_CONCURRENCY)
 
-    def build_submission(expected: Mapping[str, Any]) -> Submission:
+    def build_submission(expected: ShownQuestion) -> Submission:
         values = {COMMENT: comment} if comment else {}
         return Submission(user, (option,), values, "inbox", expected, arrived_at=arrived_at)
 

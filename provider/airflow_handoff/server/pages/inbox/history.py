@@ -53,6 +53,7 @@ def iter_history_rows(
         row = _summarize_attempt(attempt, names) | {"notes": list(_iter_notes(attempt, names))}
         task_key = attempt.task_key
         stored_request = attempt.request
+        row["record"] = stored_request and stored_request.record
         row["partition_key"] = stored_request and stored_request.record.partition_key
         if stored_request and stored_request.record.row:
             record = stored_request.record

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta, timezone, tzinfo
 from typing import TYPE_CHECKING, Any
@@ -17,7 +17,6 @@ from starlette.datastructures import QueryParams
 from starlette.responses import RedirectResponse
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._airflow.assignees import flag_inactive_assignee_lists
 from airflow_handoff._airflow.permissions import filter_permitted_dags
 from airflow_handoff._store.inbox import Order, RequestFilters
 from airflow_handoff._text import format_count_with_noun
@@ -33,6 +32,7 @@ from airflow_handoff.hitl.tables import authors
 from airflow_handoff.hitl.values import shorten_text
 from airflow_handoff.server.caller import Client, User
 from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.models import Obstacle
 from airflow_handoff.server.pages import forms, progress, users
 from airflow_handoff.server.pages.html import (
     build_page_url,
@@ -52,13 +52,14 @@ from airflow_handoff.server.pages.status import (
     read_requester_names,
     read_status,
 )
-from airflow_handoff.server.services import quorum
 from airflow_handoff.server.services.answers.validation import find_restriction
-from airflow_handoff.server.services.audit import history
+from airflow_handoff.server.services.audit import history, masking
 from airflow_handoff.server.services.lists import inbox
 from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
+from airflow_handoff.server.services.obstacles import find_obstacles
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users.access import Viewer
+from airflow_handoff.server.services.users.availability import Availability
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
@@ -97,6 +98,12 @@ class ListQuery:
     run_id: str = ""
     text: str = ""
     approver: str = ""
+    #: In the view ``all``, the user whose answer is needed.
+    assignee: str = ""
+    #: In the view ``asked``, 1 omits closed requests.
+    pending: int = 0
+    #: During "Review one by one", 1 lets an answer lead to the request of another run.
+    review: int = 0
     order: Order = "oldest"
     per_page: int = 25
     page: int = 1
@@ -111,7 +118,15 @@ class ListQuery:
         since, until = parse_date_range(self.since or "", self.until, self.zone)
         terms: Any = {name: getattr(self, name) for name in _SEARCH_FIELDS}
         usernames = users.search_usernames(self.approver) if self.approver else ()
-        return RequestFilters(**terms, usernames=usernames, since=since, until=until)
+        awaited_names = users.list_lowercase_aliases(self.assignee) if self.assignee else frozenset()
+        return RequestFilters(
+            **terms,
+            usernames=usernames,
+            awaited_names=awaited_names,
+            is_pending=bool(self.pending),
+            since=since,
+            until=until,
+        )
 
     @property
     def offset(self) -> int:
@@ -126,9 +141,13 @@ class ListQuery:
         retained = {name for name in values if name == "order" or values[name] != getattr(ListQuery, name)}
         return urlencode({name: value for name, value in values.items() if name in retained})
 
-    def encode_position(self, number: int) -> str:
+    def encode_first_page(self) -> str:
+        """Return the query of the list to which a request page leads back."""
+        return self.encode(per_page=ListQuery.per_page, page=1, review=0)
+
+    def encode_position(self, number: int, **overrides: Any) -> str:
         """Return the query of one request in this list, by its position starting at 1."""
-        return urlencode({"list": self.encode(per_page=1, page=number)})
+        return urlencode({"list": self.encode(per_page=1, page=number, **overrides)})
 
 
 @router.get("/")
@@ -174,7 +193,8 @@ def show_next(request: Request, user: User, sent: str = "") -> Response:
     requests = _load_request_page(user, replace(list_query, per_page=1)).requests
     if not requests:
         return RedirectResponse(
-            f"{get_base_path(request)}/inbox?{list_query.encode(per_page=25, page=1)}{notice_query}", 303
+            f"{get_base_path(request)}/inbox?{list_query.encode_first_page()}{notice_query}",
+            303,
         )
     page_url = build_page_url(request, requests[0].record)
     return RedirectResponse(f"{page_url}&{list_query.encode_position(list_query.page)}{notice_query}", 303)
@@ -188,14 +208,19 @@ def build_navigation(request: Request, answered_request: StoredRequest | None = 
     if (query := request.query_params.get("list")) is None:
         return {}
     list_query = _parse_list_query(QueryParams(query))
-    is_listed = answered_request is None or (list_query.view == "all" and inbox.is_pending(answered_request))
+    is_listed = answered_request is None or (list_query.view == "all" and answered_request.is_pending)
     next_position = list_query.page + 1 if is_listed else list_query.page
     return {
         "list": urlencode({"list": query}),
-        "back": f"{get_base_path(request)}/inbox?{list_query.encode(per_page=25, page=1)}",
+        "back": f"{get_base_path(request)}/inbox?{list_query.encode_first_page()}",
         "skip": f"{get_base_path(request)}/next?{list_query.encode_position(next_position)}",
         "skip_label": "Next request" if answered_request else "Answer later",
     }
+
+
+def is_reviewing_list(request: Request) -> bool:
+    """Return whether the user has reached a request page through "Review one by one"."""
+    return bool(_parse_list_query(QueryParams(request.query_params.get("list", ""))).review)
 
 
 def _parse_list_query(query: QueryParams, **overrides: Any) -> ListQuery:
@@ -204,11 +229,13 @@ def _parse_list_query(query: QueryParams, **overrides: Any) -> ListQuery:
     for name, raw in query.items():
         value = raw.replace("\0", "").strip()[:1000]
         if (
-            name in _SEARCH_FIELDS
+            name in (*_SEARCH_FIELDS, "assignee")
             or (name == "view" and value in inbox.VIEWS)
             or (name == "order" and value in _ORDERS)
         ):
             values[name] = value
+        elif name in ("pending", "review") and value == "1":
+            values[name] = 1
         elif name in ("page", "per_page") and value.isascii() and value.isdecimal() and len(value) < 7:
             maximum = 200 if name == "per_page" else 10**6
             values[name] = max(1, min(int(value), maximum))
@@ -226,10 +253,11 @@ def _render_list(request: Request, user: BaseUser, query: ListQuery, **content: 
         content |= _build_history_content(request, user, query)
     else:
         page = _load_request_page(user, query)
-        content["list_version"] = _hash_request_page(page)
+        obstacles = _find_page_obstacles(page)
+        content["list_version"] = _hash_request_page(page, obstacles)
         if request.headers.get(_VERSION_HEADER) == content["list_version"]:
             return Response(status_code=204)
-        content |= _build_inbox_content(request, user, query, page)
+        content |= _build_inbox_content(request, user, query, page, obstacles)
     status = 400 if content.get("invalid") else 200
     return render_page(
         request,
@@ -260,32 +288,42 @@ def _build_history_content(request: Request, user: BaseUser, query: ListQuery) -
     }
 
 
-def _hash_request_page(page: inbox.RequestPage) -> str:
-    """Return a value that changes with the listed requests, their questions and their votes."""
+def _find_page_obstacles(page: inbox.RequestPage) -> list[list[Obstacle]]:
+    now = datetime.now(timezone.utc)
+    availability = Availability()
+    availability.load_accounts(
+        user for request in page.requests for user in request.list_current_assignees(now)
+    )
+    return [find_obstacles(request, availability) for request in page.requests]
+
+
+def _hash_request_page(page: inbox.RequestPage, obstacles: Sequence[Sequence[Obstacle]]) -> str:
+    """Return a value that changes with the listed requests, their questions and their statuses."""
+    now = datetime.now(timezone.utc)
     versions = [
         (
             request.record.ti_id,
             request.digest,
             request.status.name,
             request.state and len(request.state.votes),
+            [user.name for user in request.list_awaited_users(now)],
         )
         for request in map(StoredRequest.copy_with_vote_counted, page.requests)
     ]
-    return hashlib.sha256(ascii((page.total, versions)).encode()).hexdigest()[:16]
+    return hashlib.sha256(ascii((page.total, versions, obstacles)).encode()).hexdigest()[:16]
 
 
 def _build_inbox_content(
-    request: Request, user: BaseUser, query: ListQuery, page: inbox.RequestPage
+    request: Request,
+    user: BaseUser,
+    query: ListQuery,
+    page: inbox.RequestPage,
+    obstacles: Sequence[Sequence[Obstacle]],
 ) -> dict[str, Any]:
     first_position = query.offset + 1
     is_selectable = query.view != "asked"
     formats = read_browser_formats(request)
     outcomes = {} if is_selectable else read_outcomes(page.requests)
-    hitl_rows = [stored_request.record.row for stored_request in page.requests]
-    abandoned = flag_inactive_assignee_lists(
-        [hitl_row.assignees if hitl_row else () for hitl_row in hitl_rows]
-    )
-    quorum_warnings = quorum.find_quorum_warnings(page.requests)
     rows = []
     viewer = Viewer(user)
     dag_ids = {stored_request.record.dag_id for stored_request in page.requests if is_selectable}
@@ -295,10 +333,8 @@ def _build_inbox_content(
     names = users.DisplayNames(user)
     requesters = read_requester_names(page.requests)
     for index, stored_request in enumerate(page.requests):
-        row = _build_row(stored_request.copy_with_vote_counted(), formats, abandoned[index], names)
+        row = _build_row(stored_request.copy_with_vote_counted(), formats, obstacles[index], names)
         row |= {"url": build_page_url(request, stored_request.record), "requester": names[requesters[index]]}
-        if quorum_warnings[index] and row["status"].kind == "pending":
-            row |= {"warning": row["warning"] or "Quorum cannot be met", "notes": [quorum_warnings[index]]}
         if is_selectable:
             row |= _build_selection_fields(stored_request, viewer, formats)
             row["url"] += f"&{query.encode_position(first_position + index)}"
@@ -317,11 +353,17 @@ def _get_batch_audience(user: BaseUser) -> str:
 
 
 def _build_row(
-    request: StoredRequest, formats: Formats, abandoned: bool, names: users.DisplayNames
+    request: StoredRequest, formats: Formats, obstacles: Sequence[Obstacle], names: users.DisplayNames
 ) -> dict[str, Any]:
     status = read_status(request, names)
     state = request.state
+    warnings = [obstacle.title for obstacle in obstacles]
     row = {
+        "record": request.record,
+        "warnings": warnings,
+        "notes": [
+            f"{obstacle.detail} {obstacle.remedy}" for obstacle in obstacles if obstacle.code == "no_quorum"
+        ],
         "subject": request.question.subject,
         "task_key": request.task_key,
         "key": request.record.ti_id,
@@ -331,17 +373,13 @@ def _build_row(
     }
     if status.kind != "pending":
         return row
-    warning = ""
-    if abandoned:
-        warning = "No active assignee"
-    elif state and state.undelivered and state.undelivered.nobody:
-        warning = "No one was notified"
+    if state and state.undelivered and state.undelivered.nobody:
+        warnings.append("No one was notified")
     return row | {
         "preview": _build_preview(request, formats),
         "deadline": request.deadline,
         "urgent": request.deadline is not None
         and request.deadline - datetime.now(timezone.utc) < _URGENCY_WINDOW,
-        "warning": warning,
     }
 
 
@@ -368,7 +406,8 @@ def _build_preview(request: StoredRequest, formats: Formats) -> str:
     for name, field in question.form.items():
         if name not in result_fields and isinstance(field.value, str | int | float) and field.value != "":
             kind = resolve_field_type(field)
-            parts.append(f"{kind.format_label(name)}: {kind.format_for_display(field.value, formats)}")
+            value = masking.mask_cell(name, field.value, result.not_secret if result else ())
+            parts.append(f"{kind.format_label(name)}: {kind.format_for_display(value, formats)}")
     return shorten_text(" · ".join(filter(None, parts)), batch.MAX_BODY_CHARS)
 
 

@@ -20,7 +20,7 @@ from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.server.pages.html import render_markdown
 from airflow_handoff.server.pages.request.controls import Form, TableControl
 from airflow_handoff.server.pages.status import Status
-from airflow_handoff.server.services.audit import reading, snapshots
+from airflow_handoff.server.services.audit import masking, reading, snapshots
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 
 #: The vote count that a task appends to the HITL row's body. It is outdated once the request has closed.
@@ -72,8 +72,9 @@ def build_content(
     }
     page: dict[str, Any] = {"submitted": ""}
     if not is_pending:
+        masked_values = masking.build_result_masker(state.result if state else None)(listed_values)
         page["submitted"] = render_markdown(
-            display.format_as_markdown(form, listed_values, formats, numbered=True)
+            display.format_as_markdown(form, masked_values, formats, numbered=True)
         )
     if state is not None and state.result is not None:
         shown_result = state.result
@@ -83,6 +84,13 @@ def build_content(
     if snapshot_content := _build_snapshot_content(request, formats):
         return snapshot_content
     return page | _build_body_content(request, row.body, is_pending=is_pending)
+
+
+def list_secret_fields(request: StoredRequest) -> list[str]:
+    """Return the form fields whose current value has a secret."""
+    values = display.get_default_values(request.question.form)
+    masked_values = masking.build_result_masker(request.state.result if request.state else None)(values)
+    return [name for name, value in values.items() if value and masked_values[name] != value]
 
 
 def _build_result_content(

@@ -69,15 +69,20 @@ def describe_next_approvers(request: StoredRequest) -> str:
     return f"{status.text}." if status.kind == "pending" else ""
 
 
+def _describe_action(request: StoredRequest, options: Sequence[str]) -> str:
+    """Return the words between "you" and the subject."""
+    action = shorten_text(describe_choice(options), 100)
+    if classify_answer(options) != "answered":
+        return action
+    return "answered" if len(request.question.options) == 1 else f"{action} for"
+
+
 def describe_answer(request: StoredRequest, options: Sequence[str]) -> str:
     """Name what the user has just answered."""
-    action = shorten_text(describe_choice(options), 100)
     subject = shorten_text(request.question.subject, 120)
     if needs_validation(request, options):
         return f"Your answer to “{subject}” counts once its values have been validated."
-    if classify_answer(options) == "answered":
-        return f"You {action} for “{subject}”"
-    return f"You {action} “{subject}”"
+    return f"You {_describe_action(request, options)} “{subject}”"
 
 
 def confirm_answer(request: StoredRequest, answer: Submission, formats: Formats) -> str:
@@ -91,10 +96,7 @@ def confirm_answer(request: StoredRequest, answer: Submission, formats: Formats)
     if table and APPROVE in options and (rows := index.load_table(request.record, table)):
         patch = Patch.from_form_values(answer.params_input)
         subject = f"{describe_released_rows(rows.review, patch, formats)} of {subject}"
-    action = shorten_text(describe_choice(options), 100)
-    if classify_answer(options) == "answered":
-        action += " for"
-    sentence = f"you {action} {subject}"
+    sentence = f"you {_describe_action(request, options)} {subject}"
     if APPROVE in options and needs_validation(request, options):
         sentence += ", which counts if its values are valid"
     record = records.read_attempt(request.record.ti_id)

@@ -13,18 +13,16 @@ from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import inbox, records, stages, xcoms
 from airflow_handoff._store.records import RequestRecord, RequestRow, TaskKey
 from airflow_handoff._text import format_count_with_noun
-from airflow_handoff.hitl import PATCH_FIELDS
-from airflow_handoff.hitl.fields import Formats, display, rendering, resolve_field_type
-from airflow_handoff.hitl.fields.numbers import format_row_count
+from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.guards.graph import UnreadableDag
 from airflow_handoff.hitl.presentation.result import ENGLISH
 from airflow_handoff.hitl.presentation.text import truncate_at_word
-from airflow_handoff.hitl.question import COMMENT, Respondent
+from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.pages.html import build_page_query
-from airflow_handoff.server.pages.request import timeline
+from airflow_handoff.server.pages.request import answer_values, timeline
 from airflow_handoff.server.pages.status import Status, read_final_status, read_status
 from airflow_handoff.server.pages.users import DisplayNames
-from airflow_handoff.server.services.audit import masking, reading
+from airflow_handoff.server.services.audit import reading
 from airflow_handoff.server.services.lists import approval_keys
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.tasks import starts
@@ -38,14 +36,12 @@ if TYPE_CHECKING:
 MAX_STAGES = 5
 #: The number of corrections per stage that an email lists.
 _MAX_CHANGES = 10
-_MAX_ANSWER_CHARS = 160
-_MAX_VALUE_CHARS = 80
 
 
 class Stage(NamedTuple):
     """An earlier request, with the query string of its page.
 
-    :param answer: The choice and the values, in one line.
+    :param answer: The choice and the values.
     :param respondent: Who answered, unless *answer* names them.
     """
 
@@ -54,7 +50,7 @@ class Stage(NamedTuple):
     status: Status
     entries: Sequence[timeline.TimelineEntry]
     task_key: TaskKey
-    answer: str
+    answer: answer_values.AnswerSummary
     respondent: str
     answered_at: datetime | None
 
@@ -66,6 +62,8 @@ class Stage(NamedTuple):
         changes = sum(len(entry.changes) for entry in self.entries if self.status.kind != "answered")
         counts = {"answer": len(self.entries) if len(self.entries) > 1 else 0, "comment": comments}
         counts["change"] = changes
+        counts["more value"] = self.answer.omitted_count
+        counts["shortened value"] = self.answer.shortened_count
         return ", ".join(format_count_with_noun(count, noun) for noun, count in counts.items() if count)
 
 
@@ -118,21 +116,21 @@ def read_earlier_stages(
     )
 
 
-def list_earlier_answers(task_key: TaskKey, user: BaseUser) -> list[dict[str, Any]]:
+def describe_earlier_answers(task_key: TaskKey, user: BaseUser) -> dict[str, Any]:
     """Describe the earlier requests for the REST API."""
     record = records.read_request(*task_key)
-    if record is None:
-        return []
-    return [
+    earlier = read_earlier_stages(StoredRequest(record, state=None), user, ENGLISH) if record else Stages()
+    answers = [
         {
             "request": str(stage.task_key),
             "subject": stage.subject,
-            "answer": stage.answer,
+            "answer": "; ".join(stage.answer.parts),
             "by": stage.respondent or None,
             "at": stage.answered_at,
         }
-        for stage in read_earlier_stages(StoredRequest(record, state=None), user, ENGLISH).shown
+        for stage in earlier.shown
     ]
+    return {"earlier": answers, "earlier_total": earlier.total}
 
 
 def describe_earlier_stages(record: RequestRecord, recipient: Respondent) -> list[str]:
@@ -212,16 +210,19 @@ def _build_stage(request: StoredRequest, formats: Formats, names: DisplayNames) 
     answers, _ = timeline.build_answer_timeline(request, formats)
     row = request.record.row
     answered_at = row.responded_at if row else None
-    parts = [status.text]
+    choice = status.text
+    values = []
     respondent = ""
     if row and status.kind in ("answered", "approved"):
-        values = _describe_values(request, row, formats)
+        corrected_labels = {change.label for entry in answers for change in entry.changes}
+        values = answer_values.describe_values(
+            request.question.form, row.params_input, corrected_labels, formats
+        )
         if status.kind == "answered":
             respondent = _name_respondent(row, answers, names)
             # The only button of a form says nothing.
-            parts = [] if values and len(row.options) == 1 else [", ".join(row.chosen_options)]
-        parts += values
-    answer = truncate_at_word("; ".join(parts), _MAX_ANSWER_CHARS)
+            choice = "" if values and len(row.options) == 1 else ", ".join(row.chosen_options)
+    answer = answer_values.summarize_answer(choice, values)
     return Stage(
         request.question.subject, query, status, answers, request.task_key, answer, respondent, answered_at
     )
@@ -232,21 +233,3 @@ def _name_respondent(row: RequestRow, answers: Sequence[timeline.TimelineEntry],
         return "on timeout"
     delegators = [name for entry in answers[-1:] for _, name in entry.other_users]
     return names.format_with_delegator(row.responded_by["name"], delegators[0] if delegators else None)
-
-
-def _describe_values(request: StoredRequest, row: RequestRow, formats: Formats) -> list[str]:
-    """Describe each value that the form passed on, whether it was entered or is the default."""
-    form = request.question.form
-    values = masking.mask_values(display.get_default_values(form) | row.params_input)
-    descriptions = []
-    for name, field in form.items():
-        value = values.get(name)
-        if name in (COMMENT, *PATCH_FIELDS) or value in (None, "", [], {}):
-            continue
-        kind = resolve_field_type(field)
-        if isinstance(value, list) and isinstance(value[0], dict):
-            text = format_row_count(len(value), formats)
-        else:
-            text = rendering.format_cell(kind, value, formats)
-        descriptions.append(f"{kind.format_label(name)}: {truncate_at_word(text, _MAX_VALUE_CHARS)}")
-    return descriptions

@@ -1,4 +1,4 @@
-"""The timeline of a request: votes, comments, corrections and reassignments."""
+"""The timeline of a request: votes, comments, corrections, reassignments and reminders."""
 
 from __future__ import annotations
 
@@ -8,11 +8,14 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any
 
+from pydantic import AwareDatetime, TypeAdapter, ValidationError
+
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries as kinds
 from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import attempts, audit_log
 from airflow_handoff._store.audit_log import AnyLogEntry, LogEntry
+from airflow_handoff._store.tickets import WITHDRAWAL_KEY
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.presentation import channels
@@ -24,6 +27,7 @@ from airflow_handoff.server.pages.table.index import load_table
 from airflow_handoff.server.services.audit import corrected_cells, effects, masking, reading, snapshots
 from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
+from airflow_handoff.server.services.tasks.timeouts import find_unanswered_tickets
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
@@ -31,6 +35,9 @@ if TYPE_CHECKING:
 #: An audit log entry may be timestamped slightly before its answer.
 _CLOCK_SLACK = timedelta(seconds=1)
 _NOTICEABLE_DELAY = timedelta(seconds=10)
+#: More reminders than this share one entry.
+_MAX_SEPARATE_REMINDERS = 3
+_TIMES = TypeAdapter(list[AwareDatetime])
 #: Describes the old and new value of each form field.
 ChangeDescriber = Callable[[Mapping[str, Any]], Sequence[display.Change]]
 _WITHHELD_MESSAGE = (
@@ -61,6 +68,8 @@ class TimelineEntry:
     is_void: bool = False
     #: Whether it is an answer that the task did not accept. The comment then has the reasons.
     is_invalid: bool = False
+    #: The times of the earlier reminders that it also stands for.
+    earlier_times: Sequence[datetime] = ()
 
     def describe_action(self, names: Mapping[str, str]) -> str:
         """Return the action, with the page's name for each user."""
@@ -89,7 +98,7 @@ def build_timeline(
     :returns: The events, and a message if some are hidden from the user.
     """
     record = request.record
-    entries, withheld_message = build_answer_timeline(request, formats, user)
+    entries, withheld_message = build_answer_timeline(request, formats, user, is_complete=True)
     if (started_at := record.started_at) is None:
         return entries, withheld_message
     # Clearing a finished run resets its start.
@@ -102,15 +111,19 @@ def build_timeline(
 
 
 def build_answer_timeline(
-    request: StoredRequest, formats: Formats, user: BaseUser | None = None
+    request: StoredRequest, formats: Formats, user: BaseUser | None = None, *, is_complete: bool = False
 ) -> tuple[list[TimelineEntry], str | None]:
-    """Like :func:`build_timeline`, but without the start of the run."""
+    """Like :func:`build_timeline`, but without the start of the run.
+
+    :param is_complete: Whether to include reminders, and answers that were not saved.
+    """
     record = request.record
     # Entries of a deleted run with the same ID are not part of this request.
     since = attempts.read_run_creation_time(record.dag_id, record.run_id)
-    log_entries = reading.read_entries(
-        request.task_key, Event.REASSIGNED, *effects.EVENTS, since=since, limit=5_000
+    all_entries = reading.read_entries(
+        request.task_key, Event.REASSIGNED, Event.TICKET, *effects.EVENTS, since=since, limit=5_000
     )
+    log_entries = [log_entry for log_entry in all_entries if log_entry.event != Event.TICKET]
     outcome: Outcome = {}
     if request.status is not RequestStatus.OPEN:
         outcome = read_outcomes([request]).get(record.ti_id, {})
@@ -121,6 +134,9 @@ def build_answer_timeline(
     annotator = _AnswerAnnotator(request, log_entries)
     is_auditor = user is not None and apiserver.may_access(user, "GET", "AUDIT_LOG", record.dag_id)
     entries = list(_iter_other_events(log_entries, user))
+    if is_complete:
+        entries += _list_reminders(request, outcome)
+        entries += _list_unsaved_answers(all_entries, annotator.current_attempt_ids)
     withheld_message = None
     for log_entry in audit_log.filter_by_kind(log_entries, kinds.Answer):
         visible_match = _pop_match(visible_answers, log_entry)
@@ -136,6 +152,39 @@ def build_answer_timeline(
         is_void = annotator.is_void(log_entry, match)
         entries.append(replace(entry, changes=changes, notes=notes, is_void=is_void))
     return _sort_by_time([*entries, *visible_answers]), withheld_message
+
+
+def _list_reminders(request: StoredRequest, outcome: Outcome) -> list[TimelineEntry]:
+    try:
+        times = (
+            request.state.reminded_at
+            if request.state
+            else _TIMES.validate_python(outcome.get("reminded_at", ()))
+        )
+    except ValidationError:
+        return []
+    if len(times) > _MAX_SEPARATE_REMINDERS:
+        return [
+            TimelineEntry(times[-1], "The task", f"sent {len(times)} reminders", earlier_times=times[:-1])
+        ]
+    return [TimelineEntry(sent_at, "The task", "sent a reminder") for sent_at in times]
+
+
+def _list_unsaved_answers(log_entries: Sequence[AnyLogEntry], attempt_ids: set[str]) -> list[TimelineEntry]:
+    """Return the last try of each user who is waiting or was turned away."""
+    current_entries = [log_entry for log_entry in log_entries if log_entry.details.ti_id in attempt_ids]
+    is_withdrawn = bool(audit_log.filter_by_kind(current_entries, kinds.Withdrawn))
+    entries = {}
+    for ticket in find_unanswered_tickets(current_entries):
+        is_withdrawal = ticket.details.key == WITHDRAWAL_KEY
+        if is_withdrawal and is_withdrawn:
+            continue
+        action = "tried to withdraw the request" if is_withdrawal else "tried to answer"
+        sent_at = ticket.details.arrived_at or ticket.logged_at
+        entries[ticket.owner, action] = TimelineEntry(
+            sent_at, ticket.owner or "", action, notes=["not saved"]
+        )
+    return list(entries.values())
 
 
 def _describe_corrections(
@@ -160,16 +209,16 @@ class _AnswerAnnotator:
         record = request.record
         self._request = request
         self._effects = effects.compute_closed_effects(log_entries)
-        self._current_attempt_ids = {record.ti_id}
+        self.current_attempt_ids = {record.ti_id}
         if record.try_number > 1:
-            self._current_attempt_ids = {attempt.id for attempt in attempts.read_attempts(record).current}
+            self.current_attempt_ids = {attempt.id for attempt in attempts.read_attempts(record).current}
         self._has_asked = request.state is not None or any(
             log_entry.try_number == record.try_number for log_entry in log_entries
         )
 
     def is_current_vote(self, log_entry: LogEntry[kinds.Answer]) -> bool:
         """Return whether an entry is a vote that was cast since the last clear."""
-        return log_entry.details.is_vote and log_entry.details.ti_id in self._current_attempt_ids
+        return log_entry.details.is_vote and log_entry.details.ti_id in self.current_attempt_ids
 
     def is_void(self, log_entry: LogEntry[kinds.Answer], match: TimelineEntry | None) -> bool:
         """Return whether an answer no longer counts.
@@ -197,7 +246,7 @@ class _AnswerAnnotator:
         if notes:
             return [*notes, f"attempt {log_entry.try_number}"]
         notes.append(f"attempt {log_entry.try_number}")
-        if match or (log_entry.id in self._effects and log_entry.details.ti_id in self._current_attempt_ids):
+        if match or (log_entry.id in self._effects and log_entry.details.ti_id in self.current_attempt_ids):
             notes.append(f"counted in attempt {attempt}")
         elif self._has_asked:
             notes.append(f"asked again in attempt {attempt}")

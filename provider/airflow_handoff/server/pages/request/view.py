@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
@@ -12,19 +12,17 @@ from urllib.parse import urlencode
 from pydantic_core import to_jsonable_python
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._airflow.assignees import flag_inactive_assignee_lists
 from airflow_handoff._schema import entries
 from airflow_handoff._store import records
 from airflow_handoff._text import capitalize_first
-from airflow_handoff.hitl.approvers import join_with_and, list_assignees_and_delegates
 from airflow_handoff.hitl.comments import choose_comment_box
 from airflow_handoff.hitl.delivery import links
 from airflow_handoff.hitl.fields import CANONICAL, Formats, display, rendering
 from airflow_handoff.hitl.presentation import deadlines
+from airflow_handoff.hitl.presentation.next_steps import Part, describe_forecasts
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.hitl.values import shorten_text
 from airflow_handoff.hitl.verdict import Counted
-from airflow_handoff.hitl.votes import compute_progress
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms, users
 from airflow_handoff.server.pages.drafts import browser_storage
@@ -35,7 +33,14 @@ from airflow_handoff.server.pages.drafts.form_input import (
 )
 from airflow_handoff.server.pages.drafts.table_draft import Draft
 from airflow_handoff.server.pages.html import build_page_query, render_markdown
-from airflow_handoff.server.pages.request import attachments, content, next_steps, receipt, stages, timeline
+from airflow_handoff.server.pages.request import (
+    attachments,
+    content,
+    details,
+    receipt,
+    stages,
+    timeline,
+)
 from airflow_handoff.server.pages.request.retry import Retry
 from airflow_handoff.server.pages.status import (
     Status,
@@ -46,16 +51,18 @@ from airflow_handoff.server.pages.status import (
 )
 from airflow_handoff.server.pages.table import actions, corrections, index, summary
 from airflow_handoff.server.pages.table.grid import Grid
-from airflow_handoff.server.services import quorum
 from airflow_handoff.server.services.answers import withdrawal
 from airflow_handoff.server.services.answers.answer import AnswerService, NotSavedYet
 from airflow_handoff.server.services.answers.validation import find_restriction
 from airflow_handoff.server.services.audit import reading
 from airflow_handoff.server.services.lists.runs import read_outcomes
+from airflow_handoff.server.services.obstacles import find_obstacles
+from airflow_handoff.server.services.outlook import Outlook
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.tasks import superseding
 from airflow_handoff.server.services.users import reassignments
 from airflow_handoff.server.services.users.access import Viewer
+from airflow_handoff.server.services.users.availability import Availability
 from airflow_handoff.server.services.users.identity import SignedUser, to_respondent
 
 if TYPE_CHECKING:
@@ -84,6 +91,9 @@ def build_page(
     :param page: The form's ``action`` and CSRF ``mark``, a link's ``token``, and a ``notice``.
     """
     page["counting"] = request.vote_being_counted is not None
+    outlook = Outlook(request, user)
+    page["obstacles"] = find_obstacles(request, Availability(), outlook)
+    page["refuses_answers"] = request.is_paused and not request.accepts_answer
     is_counting = receipt.has_latest_answer(request, user)
     request = _apply_visible_vote(request, user)
     logged_in_user = None if isinstance(user, SignedUser) else user
@@ -103,11 +113,12 @@ def build_page(
     page |= content.build_content(request, status, formats, has_table=files.table is not None)
     page["attachments"] = list(attachments.iter_previews(request.record, files.attachments))
     if status.kind == "pending":
-        page["details"] = list(_iter_details(request, names))
+        page["details"] = list(details.iter_details(request, names, formats))
         page |= _build_pending_content(request, user, allowed_options)
         page |= _build_input_content(page, user, formats, form_data, error)
+        page["masked_fields"] = content.list_secret_fields(request) if page["read_only"] else []
         page["enter_submits"] = _has_single_input_and_button(page)
-        page["next_steps"] = [] if page["read_only"] else next_steps.describe_next_steps(request, user)
+        page["next_steps"] = [] if page["read_only"] else _describe_next_steps(request, outlook)
     else:
         page |= _build_closed_status(request, status, names)
         page |= _build_answered_table(page, files, formats, form_data or forms.FormData())
@@ -119,6 +130,14 @@ def build_page(
         )
         page["comments"] = [entry for entry in page["timeline"] if entry.comment and not entry.is_invalid]
     return page
+
+
+def _describe_next_steps(request: StoredRequest, outlook: Outlook) -> list[Part]:
+    """Return what each option does, or nothing if that cannot be known."""
+    forecasts, unaffected, _ = outlook.prediction
+    if request.state is None or not forecasts:
+        return []
+    return describe_forecasts(request.state, forecasts, unaffected, shows_names=outlook.may_read("TASK"))
 
 
 def _build_answered_table(
@@ -293,8 +312,6 @@ def _build_pending_content(
     return {
         "newer": newer_request,
         "newer_query": newer_query,
-        "abandoned": row is not None and flag_inactive_assignee_lists([row.assignees])[0],
-        "out_of_reach": quorum.find_quorum_warnings([request])[0],
         "disabled": restriction,
         "read_only": set(offered_options) <= set(restriction.options),
         "delay": math.ceil(request.compute_resume_wait(now, AnswerService.from_settings().resume_delay)),
@@ -438,21 +455,25 @@ def _build_filter_error_notice(grid: Grid) -> dict[str, Any]:
     return {"notice": notice, "http_status": 400}
 
 
+def _build_change_notice(user_input: FormInput) -> dict[str, Any]:
+    title = "The request changed after you opened it."
+    if user_input.options:
+        title = "Your answer was not saved because the request changed after you opened it."
+    text = f"{user_input.describe_repeated_exclusions()} Review it again.".lstrip()
+    if user_input.form.fields and not user_input.is_kept:
+        text += " What you entered in the form was not kept."
+    elif user_input.draft or user_input.form.describe_edits():
+        kept_changes = "other changes" if user_input.conflicts else "changes"
+        text += f" Your {kept_changes} were kept."
+    lines = [(line, "") for line in user_input.conflicts]
+    kind = "warning" if user_input.repeated_exclusions and not lines else "bad"
+    return {"notice": {"kind": kind, "title": title, "text": text, "lines": lines}}
+
+
 def _build_input_notice(user_input: FormInput, error: ApiError | None) -> dict[str, Any]:
     """Explain why an answer was not saved, and what has become of the input."""
     if not user_input.is_current and (error is None or error.code == "asked_again"):
-        title = "The request changed after you opened it."
-        if user_input.options:
-            title = "Your answer was not saved because the request changed after you opened it."
-        text = f"{user_input.describe_repeated_exclusions()} Review it again.".lstrip()
-        if user_input.form.fields and not user_input.is_kept:
-            text += " What you entered in the form was not kept."
-        elif user_input.draft or user_input.form.describe_edits():
-            kept_changes = "other changes" if user_input.conflicts else "changes"
-            text += f" Your {kept_changes} were kept."
-        lines = [(line, "") for line in user_input.conflicts]
-        kind = "warning" if user_input.repeated_exclusions and not lines else "bad"
-        return {"notice": {"kind": kind, "title": title, "text": text, "lines": lines}}
+        return _build_change_notice(user_input)
     if error is None or error.status != 400:
         return {}
     lines = []
@@ -462,22 +483,6 @@ def _build_input_notice(user_input: FormInput, error: ApiError | None) -> dict[s
         reasons = error.extra_fields.get("reasons") or [error.detail]
         lines = [(capitalize_first(reason), "") for reason in reasons]
     return {"notice": {"kind": "bad", "title": "Your answer was not saved.", "lines": lines}}
-
-
-def _iter_details(request: StoredRequest, names: users.DisplayNames) -> Iterator[tuple[str, str]]:
-    state = request.state
-    now = datetime.now(timezone.utc)
-    assignees = list_assignees_and_delegates(state, now) if state else request.question.assigned_users
-    assignee_names = ", ".join(names[user.name] for user in assignees)
-    yield "Assignees", assignee_names or "Any user with permission on the Dag"
-    if state is None or (votes := compute_progress(state, now)) is None:
-        return
-    if state.policy and state.policy.groups and votes.missing:
-        yield "Approvals needed", capitalize_first(join_with_and(votes.missing))
-    if votes.levels:
-        yield "Escalation", f"Step {votes.level} of {votes.levels}"
-    if votes.round > 1:
-        yield "Round", str(votes.round)
 
 
 def choose_template(page: dict[str, Any]) -> str:
@@ -510,7 +515,8 @@ def build_account_content(page: dict[str, Any], user: BaseUser) -> dict[str, Any
             "log": f"{task_path}{query}",
         },
         "conf": render_markdown(rendering.render_value(plain_conf, CANONICAL)) if conf else "",
-        "may_withdraw": withdrawal.may_withdraw(request, user),
+        "may_withdraw": request.is_pending and withdrawal.may_withdraw(request, user),
+        "reassignment_delay": reassignments.describe_delay(request),
         "reassignable": [*own_assignments, *other_assignments],
         "users": users.list_reassignment_candidates(request) if own_assignments or other_assignments else (),
     }

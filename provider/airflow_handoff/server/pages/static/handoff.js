@@ -174,6 +174,11 @@
     notice.focus();
   }
 
+  // The height of the button bar depends on its text. The browser must scroll a focused control above it.
+  function reserveSpace(bar) {
+    new ResizeObserver(() => { root.style.scrollPaddingBottom = `calc(${bar.offsetHeight}px + 2.5rem)`; }).observe(bar);
+  }
+
   function enableSelectAll(toggle) {
     const boxes = all("input[name=request]:enabled");
     toggle.hidden = false;
@@ -208,6 +213,7 @@
     root.inert = "reloading" in root.dataset;
     all("[data-delay]").forEach(countDown);
     for (const tab of all(".tabs [aria-current]")) tab.parentElement.scrollLeft = tab.offsetLeft - innerWidth / 2;
+    all(".actions.sticky").forEach(reserveSpace);
     all("#answer").forEach(watchChanges);
     all("[data-all]").forEach(enableSelectAll);
     for (const select of all("[data-submit]")) select.addEventListener("change", () => select.form.requestSubmit());

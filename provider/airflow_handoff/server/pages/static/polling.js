@@ -8,6 +8,8 @@
   // handoff.js removes the confirmation of an answer from the URL.
   const confirmation = new URL(location.href).searchParams.get("sent");
   let hasTyped = false;
+  // Some browsers cancel a poll as soon as a navigation starts.
+  let isLeaving = false;
   // A finger does not hover, so it may be aiming at any row.
   let usesTouch = matchMedia("(pointer: coarse)").matches;
 
@@ -27,9 +29,12 @@
     const run = async () => {
       if (isChecking || isDone) return;
       isChecking = true;
+      isLeaving = false;
       try {
         isDone = await check();
+        document.querySelector("#offline").hidden = true;
       } catch (error) {
+        document.querySelector("#offline").hidden = isLeaving;
         console.warn("This page could not be updated.", error);
       }
       isChecking = false;
@@ -138,6 +143,7 @@
     return url;
   }
 
+  addEventListener("beforeunload", () => { isLeaving = true; });
   addEventListener("pointerover", ({ pointerType }) => { usesTouch = pointerType === "touch"; });
   addEventListener("input", ({ target }) => { hasTyped ||= target.type !== "checkbox" || Boolean(target.closest("#answer")); });
   addEventListener("DOMContentLoaded", () => {

@@ -38,12 +38,12 @@ from airflow_handoff.server.services.answers.saving import (
     ValidatedAnswer,
     save_answers,
 )
+from airflow_handoff.server.services.answers.shown_question import ShownQuestion
 from airflow_handoff.server.services.answers.tickets import QueuePlace
 from airflow_handoff.server.services.answers.validation import (
     Submission,
     build_outdated_error,
     evaluate_answer,
-    is_late,
     require_possible_respondent,
 )
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
@@ -98,7 +98,7 @@ class _Delay(NamedTuple):
 class _RequestWatcher:
     """Follows a request while an answer to it waits, and raises if its question changes."""
 
-    def __init__(self, task_key: TaskKey, request: StoredRequest, expected: Mapping[str, Any]) -> None:
+    def __init__(self, task_key: TaskKey, request: StoredRequest, expected: ShownQuestion) -> None:
         self.request = request
         self._task_key = task_key
         self._expected = expected
@@ -116,8 +116,8 @@ class _RequestWatcher:
         The user may have seen a correction that is still being counted. Validation then checks the markers.
         """
         request = self.request
-        expected_digest = self._expected.get("digest")
-        if request.state is None or not self._expected.get("ti_id") or expected_digest == request.digest:
+        expected_digest = self._expected.digest
+        if request.state is None or not self._expected.ti_id or expected_digest == request.digest:
             return request
         if expected_digest == request.copy_with_vote_counted().digest:
             return None
@@ -369,7 +369,7 @@ def _decide_intake(
     """Decide what happens to an answer. Before it is validated, it is assumed to be a deciding one."""
     return decide_intake(
         request.phase,
-        is_late=is_late(request, submission),
+        is_late=request.is_late(submission.arrived_at),
         is_paused=request.is_paused,
         is_partial_vote=type(decision) is Counted,  # Its subclasses decide or change the question.
     )

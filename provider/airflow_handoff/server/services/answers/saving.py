@@ -6,7 +6,7 @@ import contextlib
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timezone
 from typing import Any, NamedTuple
 
 from pydantic_core import to_jsonable_python
@@ -17,7 +17,7 @@ from airflow_handoff._schema import entries
 from airflow_handoff._store import answers
 from airflow_handoff.hitl.approvers import was_admitted
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.verdict import Counted, Decision, Rejected, Revised
+from airflow_handoff.hitl.verdict import Counted, Decision, Rejected, Revised, apply_decision
 from airflow_handoff.hitl.votes import compute_progress, describe_tally
 from airflow_handoff.server.services import telemetry
 from airflow_handoff.server.services.answers.validation import (
@@ -64,7 +64,7 @@ def _describe_progress(request: StoredRequest, decision: Decision | None) -> str
     """
     if request.state is None or not isinstance(decision, Counted) or isinstance(decision, Revised):
         return None
-    state = request.state.model_copy(update={"votes": decision.votes})
+    state = apply_decision(request.state, decision, datetime.now(timezone.utc))
     vote_progress = compute_progress(state)
     if vote_progress is None:
         return None

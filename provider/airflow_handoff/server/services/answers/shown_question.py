@@ -13,6 +13,7 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 from urllib.parse import urlsplit
@@ -34,6 +35,23 @@ COOKIE = "handoff-seen"
 #: The marker of a question that is no longer pending.
 CLOSED_MARKER = "not open"
 _API_PATHS = ("/api/", "/handoff/", "/execution/")
+
+
+@dataclass(frozen=True)
+class ShownQuestion:
+    """Identifies the question that a user saw. Only the fields that their client has sent are compared.
+
+    :param created_at: The exact creation time of the HITL row, in ISO format.
+    :param marker_spaces: The result of :func:`encode_as_spaces`.
+    :param asked_at: A creation time that the row has had, which clients of Airflow 3.4 send.
+    """
+
+    ti_id: str | None = None
+    try_number: int | None = None
+    digest: str | None = None
+    created_at: str | None = None
+    marker_spaces: str | None = None
+    asked_at: datetime | None = None
 
 
 def build_marker(request: StoredRequest) -> str:
@@ -84,14 +102,14 @@ def get_answer_path(scope: Mapping[str, Any]) -> str:
     return re.sub("(%E2%80%8[0-7])+", "", path, flags=re.IGNORECASE)
 
 
-def parse_marker(marker: object) -> dict[str, Any]:
-    """Parse a marker into the expected request attributes. An invalid marker matches nothing."""
+def parse_marker(marker: object) -> ShownQuestion:
+    """Parse a marker. An invalid marker matches nothing."""
     ti_id, colon, digest = str(marker).partition(":")
     if digest.startswith("@"):
-        return {"ti_id": ti_id, "created_at": digest[1:]}
+        return ShownQuestion(ti_id=ti_id, created_at=digest[1:])
     if not colon:
         ti_id = ""
-    return {"ti_id": ti_id, "digest": digest or None}
+    return ShownQuestion(ti_id=ti_id, digest=digest or None)
 
 
 def is_from_browser_page(headers: Mapping[str, str]) -> bool:

@@ -21,7 +21,7 @@ from airflow_handoff.hitl.validation import Refused
 from airflow_handoff.hitl.verdict import evaluate_event
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.answers import tables
-from airflow_handoff.server.services.answers.validation import Submission, is_late
+from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.request import StoredRequest, is_handled_by_handoff
 from airflow_handoff.server.services.users.access import Access, Viewer
 
@@ -116,7 +116,7 @@ class QueuePlace:
                 await run_in_threadpool(self._write_ticket, request, self.max_wait + RETRY_WINDOW_SECONDS)
 
     def _may_take_ticket(self, request: StoredRequest) -> bool:
-        if is_late(request, self.submission) or not is_handled_by_handoff(request.record):
+        if request.is_late(self.submission.arrived_at) or not is_handled_by_handoff(request.record):
             return False
         access = Viewer(self.submission.user).check_access(request.copy_with_vote_counted())
         return access.denial is None and not _repeats_vote(access, self.submission)

@@ -30,6 +30,7 @@ from airflow_handoff.hitl.verdict import Counted, Decision, evaluate_event
 from airflow_handoff.hitl.votes import describe_vote_to_voter
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.answers import shown_question, tables
+from airflow_handoff.server.services.answers.shown_question import ShownQuestion
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.users.access import Access, Denial, Viewer
 from airflow_handoff.server.services.users.identity import SignedUser, to_respondent
@@ -54,8 +55,7 @@ class Submission:
 
     :param user: The auth manager's user, or a :class:`SignedUser`.
     :param channel: ``airflow`` for the Airflow UI and API, or the name of a Handoff endpoint.
-    :param expected: Identifies the question that the user saw: any of ``digest``, ``try_number``, ``ti_id``,
-        ``created_at``, ``blanks`` (see ``shown_question.py``) and ``asked_at`` (sent by Airflow 3.4 clients).
+    :param expected: The question that the user saw.
     :param receipt: For a callback, what the audit log records instead of the form values.
     :param arrived_at: When it reached the API server. This is compared with the deadline.
     """
@@ -64,7 +64,7 @@ class Submission:
     chosen_options: tuple[str, ...]
     params_input: Mapping[str, Any]
     channel: str
-    expected: Mapping[str, Any] = field(default_factory=dict)
+    expected: ShownQuestion = field(default_factory=ShownQuestion)
     receipt: entries.Callback | None = None
     arrived_at: datetime = field(default_factory=lambda: datetime.now(timezone.utc))
 
@@ -149,20 +149,9 @@ def copy_with_evaluated_patch(
     return replace(submission, params_input={**submission.params_input, **patch})
 
 
-def is_late(request: StoredRequest, submission: Submission) -> bool:
-    """Return whether an answer arrived after the deadline, which a running task may still move."""
-    record = request.record
-    deadline = None
-    if request.state:
-        deadline = request.state.deadline
-    elif record.non_python:
-        deadline = record.times_out_at
-    return deadline is not None and submission.arrived_at > deadline
-
-
 def require_in_time(request: StoredRequest, submission: Submission) -> None:
     """Raise if an answer arrived after a deadline that cannot move any more."""
-    if decide_intake(request.phase, is_late=is_late(request, submission)) is Intake.REFUSE_LATE:
+    if decide_intake(request.phase, is_late=request.is_late(submission.arrived_at)) is Intake.REFUSE_LATE:
         raise ApiError(409, f"{_TIMED_OUT_MESSAGE} The answer arrived after the deadline.", code="late")
 
 
@@ -301,24 +290,21 @@ def _build_request_url(request: StoredRequest) -> str:
     return url if is_absolute else url.removeprefix(base_url)
 
 
-def _matches_markers(request: StoredRequest, expected: Mapping[str, Any]) -> bool:
+def _matches_markers(request: StoredRequest, expected: ShownQuestion) -> bool:
     """Return whether the markers sent by the client, if any, match the pending question."""
     record = request.record
     row = request.record.row
-    actual_markers = {
-        "digest": request.digest,
-        "try_number": record.try_number,
-        "ti_id": record.ti_id,
-        "created_at": row and row.created_at.isoformat(),
-    }
-    sent_markers = {name: value for name, value in expected.items() if value is not None}
-    blanks = sent_markers.pop("blanks", None)
-    asked_at = sent_markers.pop("asked_at", None)
-    if blanks is not None and not shown_question.matches_marker_spaces(request, blanks):
+    spaces = expected.marker_spaces
+    if spaces is not None and not shown_question.matches_marker_spaces(request, spaces):
         return False
-    if asked_at is not None and not _was_open_at(request, asked_at):
+    if expected.asked_at is not None and not _was_open_at(request, expected.asked_at):
         return False
-    return all(actual_markers[name] == value for name, value in sent_markers.items())
+    return (
+        expected.digest in (None, request.digest)
+        and expected.try_number in (None, record.try_number)
+        and expected.ti_id in (None, record.ti_id)
+        and expected.created_at in (None, row and row.created_at.isoformat())
+    )
 
 
 def _was_open_at(request: StoredRequest, asked_at: datetime) -> bool:
@@ -367,7 +353,6 @@ def find_restriction(request: StoredRequest, viewer: Viewer) -> Restriction:
     """Explain a user's access to a request. Blocks on the database."""
     access = viewer.check_access(request)
     now = datetime.now(timezone.utc)
-    state = access.request.state
     denial = access.denial
     closed_options = access.closed_options
     if denial is not None and denial.code is None:
@@ -377,8 +362,7 @@ def find_restriction(request: StoredRequest, viewer: Viewer) -> Restriction:
             closed_options,
         )
     if denial is not None and denial.code == "not_assigned":
-        assignees = list_assignees_and_delegates(state, now) if state else request.question.assigned_users
-        names = ", ".join(assignee.name for assignee in assignees)
+        names = ", ".join(assignee.name for assignee in request.list_current_assignees(now))
         if isinstance(viewer.user, SignedUser) or not request.can_refresh_assignees(now):
             return Restriction(f"You cannot answer this request. It is assigned to {names}.", closed_options)
         return Restriction(

@@ -16,7 +16,7 @@ from airflow_handoff._store.audit_log import AnyLogEntry, D, LogEntry
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl.question import APPROVED_OUTCOMES
 from airflow_handoff.server.services.audit import reading
-from airflow_handoff.server.services.lists.inbox import READ_PERMISSION, is_pending
+from airflow_handoff.server.services.lists.inbox import READ_PERMISSION
 from airflow_handoff.server.services.request import StoredRequest
 
 if TYPE_CHECKING:
@@ -229,7 +229,7 @@ def _read_closed_keys(
         pending_ids = {
             ti_id
             for ti_id, record in active_records.items()
-            if is_pending(StoredRequest.from_record_ignoring_errors(record))
+            if StoredRequest.from_record_ignoring_errors(record).is_pending
         }
         closed_keys = [key for key in keys if str(key.ti_id) not in pending_ids]
         if len(closed_keys) >= limit or len(keys) < fetch_limit:

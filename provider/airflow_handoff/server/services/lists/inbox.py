@@ -5,7 +5,8 @@ from __future__ import annotations
 import dataclasses
 import json
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from datetime import datetime, timezone
 from itertools import islice
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
@@ -14,7 +15,7 @@ from airflow_handoff._airflow.permissions import filter_permitted_dags
 from airflow_handoff._store import inbox
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.cache import LruCache
-from airflow_handoff.server.services.request import RequestStatus, StoredRequest
+from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users.access import Viewer
 from airflow_handoff.server.services.users.identity import require_session
 
@@ -53,7 +54,8 @@ def list_requests(
     is_personal = view in ("mine", "votes")
     if view == "asked":
         filters = dataclasses.replace(filters, started_by=apiserver.list_recorded_names(user))
-    keys = inbox.read_keys(filters, order, active=view != "asked", with_votes=view == "votes")
+    is_pending = view != "asked" or filters.is_pending
+    keys = inbox.read_keys(filters, order, active=is_pending, with_votes=view == "votes")
     listed_dags = {key.dag_id for key in keys}
     permissions = (READ_PERMISSION, ANSWER_PERMISSION) if is_personal else (READ_PERMISSION,)
     dag_ids = filter_permitted_dags(user, listed_dags, *permissions)
@@ -61,7 +63,7 @@ def list_requests(
         require_session(user)
     keys = [key for key in keys if key.dag_id in dag_ids]
     resumed_requests = {}
-    if view != "asked":
+    if is_pending:
         resumed_requests = _load_resumed_pending(keys)
         keys = [key for key in keys if key.is_open or key.ti_id in resumed_requests]
     count_limit = len(keys)
@@ -71,6 +73,11 @@ def list_requests(
         viewer.assume_permission(dag_ids)
         answerable_keys = _iter_answerable_keys(viewer, keys, resumed_requests, with_votes=view == "votes")
         keys = list(islice(answerable_keys, count_limit + 1))
+    elif filters.awaited_names:
+        count_limit = max(MAX_COUNT, offset + limit)
+        keys = list(
+            islice(_iter_awaiting_keys(filters.awaited_names, keys, resumed_requests), count_limit + 1)
+        )
     page = keys[offset : offset + limit]
     records = inbox.load_records([key.ti_id for key in page])
     requests = tuple(StoredRequest.from_record_ignoring_errors(record) for record in records.values())
@@ -80,19 +87,12 @@ def list_requests(
     )
 
 
-def is_pending(request: StoredRequest) -> bool:
-    """Return whether a request is open, or will be once its task has processed a vote or a timer."""
-    if (status := request.status) is RequestStatus.BUSY:
-        return request.state is not None
-    return status is RequestStatus.OPEN or request.vote_being_counted is not None
-
-
 def _load_resumed_pending(keys: Sequence[inbox.RequestKey]) -> dict[str, StoredRequest]:
     """Return the pending requests whose task has been resumed. In a paused Dag, they stay in that state."""
     records = inbox.load_records([key.ti_id for key in keys if not key.is_open])
     requests = {ti_id: StoredRequest.from_record_ignoring_errors(record) for ti_id, record in records.items()}
     return {
-        ti_id: request.copy_with_vote_counted() for ti_id, request in requests.items() if is_pending(request)
+        ti_id: request.copy_with_vote_counted() for ti_id, request in requests.items() if request.is_pending
     }
 
 
@@ -106,7 +106,7 @@ def _iter_answerable_keys(
 
     def may_concern_user(assignees_json: str) -> bool:
         # The row lacks a delegation that was made while the task was running, or directly in the Variable.
-        assignees = [Respondent.from_value(assignee) for assignee in json.loads(assignees_json) or ()]
+        assignees = _parse_assignees(assignees_json)
         names = {name.lower() for assignee in assignees for name in assignee.known_by}
         delegates = [
             Respondent.from_value(delegation.receiver)
@@ -119,19 +119,46 @@ def _iter_answerable_keys(
     # Only these requests are loaded.
     candidates = set(filter(may_concern_user, {key.assignees for key in keys}))
     candidate_keys = (key for key in keys if key.assignees in candidates)
-    while batch := list(islice(candidate_keys, MAX_COUNT + 1)):
+    for key, request in _iter_requests(candidate_keys, resumed_requests):
+        if with_votes and not (request.state and request.state.votes):
+            continue
+        access = viewer.check_access(request)
+        if access.denial is None and not access.has_voted:
+            yield key
+
+
+def _iter_awaiting_keys(
+    names: frozenset[str], keys: Sequence[inbox.RequestKey], resumed_requests: dict[str, StoredRequest]
+) -> Iterator[inbox.RequestKey]:
+    """Yield the requests that need the answer of an assignee or a delegate with one of these names."""
+
+    def includes_user(users: Iterable[Respondent]) -> bool:
+        return any(name.lower() in names for user in users for name in (user.id, user.name))
+
+    now = datetime.now(timezone.utc)
+    assignee_lists = {key.assignees for key in keys}
+    candidates = {text for text in assignee_lists if includes_user(_parse_assignees(text))}
+    candidate_keys = (key for key in keys if key.assignees in candidates)
+    for key, request in _iter_requests(candidate_keys, resumed_requests):
+        if includes_user(request.list_awaited_users(now)):
+            yield key
+
+
+def _parse_assignees(assignees_json: str) -> list[Respondent]:
+    return [Respondent.from_value(assignee) for assignee in json.loads(assignees_json) or ()]
+
+
+def _iter_requests(
+    keys: Iterator[inbox.RequestKey], resumed_requests: dict[str, StoredRequest]
+) -> Iterator[tuple[inbox.RequestKey, StoredRequest]]:
+    """Load requests in batches, so that the caller can stop early."""
+    while batch := list(islice(keys, MAX_COUNT + 1)):
         records = inbox.load_records([key.ti_id for key in batch])
         for key in batch:
-            if key.ti_id not in records:
-                continue
-            request = resumed_requests.get(key.ti_id) or StoredRequest.from_record_ignoring_errors(
-                records[key.ti_id]
-            )
-            if with_votes and not (request.state and request.state.votes):
-                continue
-            access = viewer.check_access(request)
-            if access.denial is None and not access.has_voted:
-                yield key
+            if key.ti_id in resumed_requests:
+                yield key, resumed_requests[key.ti_id]
+            elif key.ti_id in records:
+                yield key, StoredRequest.from_record_ignoring_errors(records[key.ti_id])
 
 
 #: The cached timestamp and count for each user ID.

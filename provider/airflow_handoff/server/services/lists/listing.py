@@ -29,10 +29,13 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.exchanges import BufferedResponse
 from airflow_handoff.server.models import HandoffFacts, Person, Requests, TableFacts, Vote
 from airflow_handoff.server.services.answers import shown_question
-from airflow_handoff.server.services.lists.inbox import ANSWER_PERMISSION, READ_PERMISSION, is_pending
+from airflow_handoff.server.services.lists.inbox import ANSWER_PERMISSION, READ_PERMISSION
 from airflow_handoff.server.services.lists.inbox import list_requests as list_inbox_requests
+from airflow_handoff.server.services.obstacles import find_obstacles
+from airflow_handoff.server.services.outlook import Outlook
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.users.access import Access, Viewer
+from airflow_handoff.server.services.users.availability import Availability
 from airflow_handoff.server.services.users.identity import require_session
 from airflow_handoff.server.services.users.respondents import (
     describe_unknown_user,
@@ -135,7 +138,7 @@ def render_inbox_page(user: BaseUser, query: InboxQuery) -> bytes:
         filters = replace(filters, after=(_EPOCH + int(microseconds) * _MICROSECOND, str(UUID(ti_id))))
     page = list_inbox_requests(user, "mine" if query.mine else "all", filters, "oldest", query.limit, 0)
     if (page.is_capped or page.total > query.limit) and page.last_key:
-        cursor = f"{(page.last_key.created_at - _EPOCH) // _MICROSECOND}-{UUID(page.last_key.ti_id).hex}"
+        cursor = f"{(page.last_key.asked_at - _EPOCH) // _MICROSECOND}-{UUID(page.last_key.ti_id).hex}"
     return _serialize_page(page.requests, _ListViewer(user), cursor)
 
 
@@ -168,10 +171,12 @@ def _serialize_page(requests: Iterable[StoredRequest], viewer: _ListViewer, curs
     items = (
         to_json(
             _build_hitl_detail(request.record)
-            | _build_handoff_fields(request.copy_with_vote_counted(), viewer),
+            | _build_handoff_fields(request.copy_with_vote_counted(), viewer)
+            | {"obstacles": find_obstacles(request, viewer.availability)},
             inf_nan_mode="null",
         )
-        for request in filter(is_pending, requests)
+        for request in requests
+        if request.is_pending
     )
     return b'{"hitl_details":[%b],"next_cursor":%b}' % (b",".join(items), to_json(cursor))
 
@@ -199,6 +204,7 @@ class _ListViewer(Viewer):
 
     def __init__(self, user: BaseUser) -> None:
         super().__init__(user)
+        self.availability = Availability()
         self.resume_delay = get_resume_delay()
         self.find_unknown_users = functools.cache(find_unknown_users)
 
@@ -229,8 +235,8 @@ async def read_hitl_detail(
     if not is_latest and not HAS_ANSWER_HISTORY:
         raise ApiError(404, "Viewing earlier tries requires Airflow 3.2 or later.")
     if is_latest:
-        await run_in_threadpool(_add_handoff_fields, [detail], user)
-    return {"handoff": None, **detail}
+        await run_in_threadpool(_add_handoff_fields, [detail], user, is_list=False)
+    return {"handoff": None, "obstacles": [], **detail}
 
 
 def _explain_missing_request(task_key: TaskKey) -> None:
@@ -257,8 +263,8 @@ def _parse_airflow_response(reply: BufferedResponse) -> dict[str, Any]:
     raise ApiError(reply.status, "Airflow did not accept the request.", reasons=detail)
 
 
-def _add_handoff_fields(details: list[dict[str, Any]], user: BaseUser) -> None:
-    """Add the ``handoff`` and ``mine`` fields to Airflow's HITL details."""
+def _add_handoff_fields(details: list[dict[str, Any]], user: BaseUser, *, is_list: bool = True) -> None:
+    """Add the ``handoff``, ``mine`` and ``obstacles`` fields to Airflow's HITL details."""
     task_keys = [shown_question.parse_task_key(detail) for detail in details]
     records_by_key = {
         record.task_key: record for record in records.read_requests([key for key in task_keys if key])
@@ -269,8 +275,10 @@ def _add_handoff_fields(details: list[dict[str, Any]], user: BaseUser) -> None:
             request = StoredRequest.from_record_ignoring_errors(records_by_key[task_key])
             detail.update(_build_handoff_fields(request, viewer))
             _include_vote_being_counted(detail, request, viewer)
+            outlook = None if is_list else Outlook(request, user)
+            detail["obstacles"] = find_obstacles(request, viewer.availability, outlook)
         else:
-            detail.update(handoff=None, mine=False)
+            detail.update(handoff=None, mine=False, obstacles=[])
 
 
 def _include_vote_being_counted(detail: dict[str, Any], request: StoredRequest, viewer: _ListViewer) -> None:
@@ -323,6 +331,7 @@ def _build_facts(state: RequestState, access: Access, viewer: _ListViewer) -> Ha
         answerable_at=answerable_at,
         mine=access.denial is None,
         assigned=_to_api_users(assignees),
+        waiting_for=_to_api_users(access.request.list_awaited_users(now)),
         assigned_checked=unknown_assignees is not None,
         warnings=[describe_unknown_user(user) for user in unknown_assignees or ()],
         votes=[

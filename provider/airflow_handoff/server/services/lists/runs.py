@@ -11,7 +11,6 @@ from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff._store import dags, records, xcoms
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Interrupt, RunError, RunStatus
-from airflow_handoff.server.services.answers import withdrawal
 from airflow_handoff.server.services.lists import approval_keys
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.users.identity import require_session
@@ -200,7 +199,7 @@ def _awaits_answer(request: StoredRequest) -> bool:
     has_same_row = record.state == "scheduled" or (
         record.queued_at and record.row.created_at < record.queued_at
     )
-    return bool(has_same_row) and withdrawal.read_withdrawal_message(request) is None
+    return bool(has_same_row) and not request.is_withdrawn
 
 
 def _build_interrupt(run_request: RunRequest) -> Interrupt:

@@ -22,10 +22,14 @@ MAX_RUNS = 200
 
 
 class NewerRequest(NamedTuple):
-    """An approved or pending request in a newer run."""
+    """An approved or unfinished request in a newer run.
+
+    :param is_answered: Whether it has a deciding answer, which its task has yet to process.
+    """
 
     record: RequestRecord
     approved: bool
+    is_answered: bool = False
 
 
 def find_request_to_warn_about(request: StoredRequest) -> NewerRequest | None:
@@ -58,8 +62,10 @@ def find_newer_request(
         if outcome.get("approval_key") == approval_key and outcome["outcome"] in APPROVED_OUTCOMES:
             return NewerRequest(request.record, approved=True)
     for request in requests:
-        if request.status is not RequestStatus.OVER and _has_approval_key(request, approval_key):
-            return NewerRequest(request.record, approved=False)
+        is_closed = request.status is RequestStatus.OVER or request.is_withdrawn
+        if not is_closed and _has_approval_key(request, approval_key):
+            is_answered = request.status is RequestStatus.ANSWERED and not request.is_pending
+            return NewerRequest(request.record, approved=False, is_answered=is_answered)
     return None
 
 

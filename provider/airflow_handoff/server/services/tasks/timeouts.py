@@ -11,7 +11,9 @@ from airflow_handoff._store import attempts, audit_log, tickets
 from airflow_handoff._store.attempts import Attempt
 from airflow_handoff._store.audit_log import AnyLogEntry, LogEntry
 from airflow_handoff._store.records import RequestRecord
-from airflow_handoff.hitl.question import REJECT, Respondent
+from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.timeouts import is_objection
 from airflow_handoff.server.services.audit import reading
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.tasks.recovery import read_attempt_entries
@@ -22,16 +24,16 @@ def describe_unprocessed_answers(record: RequestRecord) -> UnprocessedAnswers:
     ticket_count = len(tickets.read_tickets(record))
     is_in_row = bool(record.row and record.row.responded_by)
     all_attempts = attempts.read_attempts(record)
-    question_number = StoredRequest.from_record_ignoring_errors(record).question_number
+    request = StoredRequest.from_record_ignoring_errors(record)
     turned_away = [
         _get_ticket_holder(ticket)
-        for ticket in _find_unanswered_tickets(_read_entries(record, all_attempts.current))
-        if ticket.details.question_number == question_number
+        for ticket in find_unanswered_tickets(_read_entries(record, all_attempts.current))
+        if ticket.details.question_number == request.question_number
     ]
     earlier_entries = _read_entries(record, all_attempts.all[:-1])
     objectors = [
-        *_list_rejecting_users(earlier_entries),
-        *map(_get_ticket_holder, _find_unanswered_tickets(earlier_entries)),
+        *_list_objectors(request.state, earlier_entries),
+        *map(_get_ticket_holder, find_unanswered_tickets(earlier_entries)),
     ]
     return UnprocessedAnswers(
         tickets=ticket_count + is_in_row,
@@ -49,7 +51,7 @@ def _read_entries(record: RequestRecord, from_attempts: Sequence[Attempt]) -> li
     )
 
 
-def _find_unanswered_tickets(log_entries: Sequence[AnyLogEntry]) -> list[LogEntry[entries.Ticket]]:
+def find_unanswered_tickets(log_entries: Sequence[AnyLogEntry]) -> list[LogEntry[entries.Ticket]]:
     """Return the tickets that were not released, and whose user has had no later answer saved."""
     latest_by_key = {
         (entry.details.ti_id, entry.details.key): entry
@@ -74,16 +76,16 @@ def _get_ticket_holder(ticket: LogEntry[entries.Ticket]) -> Respondent:
     return Respondent.from_value(respondent.model_dump() if respondent else ticket.owner or "")
 
 
-def _list_rejecting_users(log_entries: Sequence[AnyLogEntry]) -> list[Respondent]:
-    """Return who has rejected. An answer that bypassed the plugin is only in the outcome."""
+def _list_objectors(state: RequestState | None, log_entries: Sequence[AnyLogEntry]) -> list[Respondent]:
+    """Return who has objected to the default. An answer that bypassed the plugin is only in the outcome."""
     users = [
         reading.get_respondent(entry)
         for entry in audit_log.filter_by_kind(log_entries, entries.Answer)
-        if entry.details.chosen_options == [REJECT]
+        if is_objection(state, entry.details.chosen_options or ())
     ]
     for entry in audit_log.filter_by_kind(log_entries, entries.Outcome):
         voters = entry.details.voters or ()
-        users += [Respondent.from_value(voter.name) for voter in voters if voter.options == [REJECT]]
+        users += [Respondent.from_value(voter.name) for voter in voters if is_objection(state, voter.options)]
     return users
 
 

@@ -38,7 +38,7 @@ def list_reassignable_assignees(
     creating any delegation.
     """
     access = Viewer(user).check_access(request)
-    if (state := access.request.state) is None or request.status is not RequestStatus.OPEN:
+    if (state := access.request.state) is None or not request.is_pending:
         return [], []
     assignees = state.question.assigned_users
     if access.denial is not None:
@@ -52,6 +52,15 @@ def list_reassignable_assignees(
     return own_assignments, [assignee for assignee in assignees if assignee not in own_assignments]
 
 
+def describe_delay(request: StoredRequest) -> str:
+    """Say why a pending request cannot be reassigned yet, or return an empty string."""
+    if request.status is RequestStatus.OPEN:
+        return ""
+    if request.is_paused:
+        return "This request can be reassigned once its Dag is unpaused."
+    return "The task of this request must process a vote or a notification first. Try again shortly."
+
+
 def reassign_request(
     request: StoredRequest, user: BaseUser, delegator: str | None, receiver: str, note: str
 ) -> Delegation:
@@ -59,7 +68,7 @@ def reassign_request(
 
     This applies to all of the task's requests in this Dag run, until *delegator* is reassigned again.
     """
-    require_pending(request)
+    require_pending(request.copy_with_vote_counted())
     receiver = identity.normalize_username(receiver)
     state = request.state
     record = request.record
@@ -82,6 +91,8 @@ def reassign_request(
             f"Assignees ({names}) can reassign only their own assignment. Reassigning another "
             "user requires permission to edit Variables.",
         )
+    if delay := describe_delay(request):
+        raise ApiError(409, delay)
     assignee = candidates[0]
     current_state = refresh_delegations_and_requester(request, user).state or state
     if objection := _find_reassignment_problem(current_state, record.dag_id, new_assignee):

@@ -175,7 +175,7 @@ async def test_a_batch_excludes_requests_with_forms(api: Api, dag_id: str) -> No
         assert f"{taken} answered with {option}" in sent.text
         for name in left_out:
             assert rows.read_task(dag_id, "run", name)[1].responded_at is None  # type: ignore[union-attr]
-    # After each answer comes the next request of the list, and after the last the list.
+    # After each answer comes the next request of the run.
     seen, there = [], html.unescape(found[0][0])
     for _ in range(4):
         page = await api.call("GET", there.partition(ROOT_PATH)[2], cookie=True)
@@ -184,9 +184,7 @@ async def test_a_batch_excludes_requests_with_forms(api: Api, dag_id: str) -> No
         assert form is not None
         values = {**form_of(page), "option": "Approve", "comment": "Read", "field-0": "1"}
         sent = await send(api, html.unescape(form[1]).partition(ROOT_PATH)[2], values)
-        there = (
-            await api.call("GET", sent.headers["location"].partition(ROOT_PATH)[2], cookie=True)
-        ).headers["location"]
+        there = sent.headers["location"]
     assert seen == ["price", "corrected by two", "reason", "long"]
     end = await api.call("GET", there.partition(ROOT_PATH)[2], cookie=True)
     assert "you approved “long”" in end.text

@@ -20,6 +20,7 @@ from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.answers.answer import AnswerService
+from airflow_handoff.server.services.answers.shown_question import ShownQuestion
 from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.audit import reading
 from airflow_handoff.server.services.users.identity import SignedUser
@@ -31,7 +32,7 @@ SERVICE = AnswerService(timedelta(seconds=0.3), running_wait=0.5)
 async def answer(dag_id: str, *options: str, person: Respondent = MONA, **given: Any) -> Any:
     """Answer the task ``ask`` as somebody a link speaks for."""
     inputs = given.pop("inputs", {"n": 4})
-    asked = Submission(SignedUser(person), options or ("Approve",), inputs, "link", given)
+    asked = Submission(SignedUser(person), options or ("Approve",), inputs, "link", ShownQuestion(**given))
     return await SERVICE.submit_answer(TaskKey(dag_id, "run", "ask"), asked)
 
 

@@ -1,0 +1,145 @@
+"""Say what blocks a request, and who can fix it, for every page, list and endpoint."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime, timedelta, timezone
+
+from airflow_handoff.hitl.approvers import join_with_and
+from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.server.models import Obstacle
+from airflow_handoff.server.services import quorum
+from airflow_handoff.server.services.outlook import Outlook
+from airflow_handoff.server.services.request import RequestStatus, StoredRequest
+from airflow_handoff.server.services.users.availability import Availability
+
+_MAX_NAMED_TASKS = 5
+#: A task that has a free slot usually starts within this time after an answer.
+_USUAL_START_DELAY = timedelta(seconds=15)
+
+
+def find_obstacles(
+    request: StoredRequest, availability: Availability, outlook: Outlook | None = None
+) -> list[Obstacle]:
+    """Return what blocks a request. Blocks on the database.
+
+    :param request: The request as it is stored, without counting the vote in its row.
+    :param outlook: Lists omit this, and get only what needs no query per request.
+    """
+    is_pending = request.is_pending
+    if not is_pending and request.status is not RequestStatus.ANSWERED:
+        return []
+    obstacles = [_check_dag_file(request), _check_pause(request), _check_slot(request, outlook)]
+    if is_pending:
+        obstacles.append(check_assignees(request.copy_with_vote_counted(), availability))
+    if is_pending and outlook:
+        obstacles.append(_check_later_tasks(outlook))
+    return [obstacle for obstacle in obstacles if obstacle is not None]
+
+
+def _check_dag_file(request: StoredRequest) -> Obstacle | None:
+    if not request.record.dag_gone:
+        return None
+    return Obstacle(
+        code="dag_gone",
+        title="Dag is missing",
+        detail="Airflow cannot load the Dag, so the run cannot continue.",
+        remedy="Ask the Dag's author to restore or fix its file.",
+    )
+
+
+def _check_pause(request: StoredRequest) -> Obstacle | None:
+    if not request.is_dag_paused:
+        return None
+    if not request.is_pending:
+        detail = "The answer is saved, but the run cannot continue."
+    elif request.is_paused and not request.accepts_answer:
+        detail = "No further answer can be saved while it is paused."
+    else:
+        detail = "The run cannot continue, even if this request is answered."
+    remedy = "The Dag's owner or an Airflow administrator can unpause it."
+    return Obstacle(code="paused", title="Dag is paused", detail=detail, remedy=remedy)
+
+
+def _check_slot(request: StoredRequest, outlook: Outlook | None) -> Obstacle | None:
+    record = request.record
+    answered_at = record.row.responded_at if record.row else None
+    if answered_at is None or record.state not in ("scheduled", "queued"):
+        return None
+    if request.is_paused or record.dag_gone or datetime.now(timezone.utc) - answered_at < _USUAL_START_DELAY:
+        return None
+    detail = "The answer is saved, but Airflow has not yet started the task that processes it."
+    if request.is_pending:
+        detail = (
+            "A vote is saved, but Airflow has not yet started the task that counts it. Other votes must wait."
+        )
+    if record.state == "queued":
+        places = "the workers"
+    elif outlook and outlook.may_read("TASK_INSTANCE"):
+        places = f"the pool “{record.pool}”, the concurrency limits and the scheduler"
+    else:
+        places = "the task's pool, the concurrency limits and the scheduler"
+    remedy = f"If this lasts, ask an Airflow administrator to check {places}."
+    return Obstacle(code="no_slot", title="Waiting for a free slot", detail=detail, remedy=remedy)
+
+
+def check_assignees(request: StoredRequest, availability: Availability) -> Obstacle | None:
+    """Return an obstacle if too few assignees have an active account and the permission to answer."""
+    state = request.state
+    assignees = request.list_current_assignees(datetime.now(timezone.utc))
+    if not assignees or (state and state.callback):
+        return None
+
+    def can_answer(user: Respondent) -> bool:
+        return availability.can_answer(user, request.record.dag_id)
+
+    availability.load_accounts(assignees)
+    remedy = "Ask an Airflow administrator to give them access."
+    if state is not None:
+        remedy = "Ask an Airflow administrator to reassign it, or to give them access."
+    if not any(map(can_answer, assignees)):
+        are_inactive = all(map(availability.is_inactive, assignees))
+        title = "No active assignee" if are_inactive else "No assignee may answer"
+        detail = f"Nobody can answer now, because {_explain_users(assignees, availability)}."
+        return Obstacle(code="no_assignee", title=title, detail=detail, remedy=remedy)
+    if state and (voters := quorum.find_missing_voters(state, can_answer)):
+        detail = f"This request cannot get enough approvals, because {_explain_users(voters, availability)}."
+        return Obstacle(code="no_quorum", title="Quorum cannot be met", detail=detail, remedy=remedy)
+    return None
+
+
+def _explain_users(users: Sequence[Respondent], availability: Availability) -> str:
+    """Say why these users cannot answer."""
+    inactive_names = [user.name for user in users if availability.is_inactive(user)]
+    denied_names = [user.name for user in users if not availability.is_inactive(user)]
+    clauses = []
+    for names, lack in (
+        (inactive_names, "active account"),
+        (denied_names, "permission to answer this Dag's requests"),
+    ):
+        if names:
+            verb = "have" if len(names) > 1 else "has"
+            clauses.append(f"{join_with_and(names)} {verb} no {lack}")
+    return ", and ".join(clauses)
+
+
+def _check_later_tasks(outlook: Outlook) -> Obstacle | None:
+    blocked = outlook.prediction.blocked
+    if blocked is None or not outlook.may_read("TASK_INSTANCE"):
+        return None
+    detail = f"Whatever the answer, {_name_tasks(blocked.tasks)} will not run, because "
+    if blocked.failed:
+        detail += f"{_name_tasks(blocked.failed)} failed."
+        remedy = "The Dag's owner can fix the failure, and clear what failed with its downstream tasks."
+    else:
+        detail += "the run has already skipped that work."
+        remedy = "The Dag's owner can clear those tasks."
+    remedy += " The request can still be answered."
+    return Obstacle(code="work_blocked", title="Later tasks cannot run", detail=detail, remedy=remedy)
+
+
+def _name_tasks(task_ids: Sequence[str]) -> str:
+    names = [f"“{task_id}”" for task_id in task_ids[:_MAX_NAMED_TASKS]]
+    if len(task_ids) > _MAX_NAMED_TASKS:
+        names.append(f"{len(task_ids) - _MAX_NAMED_TASKS:,} more (see the run in Airflow)")
+    return f"the {'tasks' if len(names) > 1 else 'task'} {join_with_and(names)}"

@@ -1,0 +1,96 @@
+"""The tasks after an open request, as far as one reader may know them. This blocks on the database."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, NamedTuple
+
+from airflow_handoff._airflow import apiserver
+from airflow_handoff._schema.formats import FormatTooNew
+from airflow_handoff._store import stages, starts
+from airflow_handoff.hitl.guards import forecast
+from airflow_handoff.hitl.guards.blocked_work import BlockedWork, find_blocked_work
+from airflow_handoff.hitl.guards.consequences import OpenRequest
+from airflow_handoff.hitl.guards.graph import Graph, UnreadableDag
+from airflow_handoff.server.services.lists import approval_keys
+from airflow_handoff.server.services.request import StoredRequest
+from airflow_handoff.server.services.users.identity import resolve_account
+
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
+    from airflow_handoff.server.services.users.identity import SignedUser
+
+
+class Prediction(NamedTuple):
+    """What is known about the rest of a run.
+
+    :param forecasts: The effect of each option on the direct downstream tasks.
+    :param unaffected: The downstream tasks that run after every answer.
+    """
+
+    forecasts: Mapping[str, forecast.Forecast]
+    unaffected: tuple[str, ...] = ()
+    blocked: BlockedWork | None = None
+
+
+class Outlook:
+    """The lookups that the parts of one request page share."""
+
+    def __init__(self, request: StoredRequest, reader: BaseUser | SignedUser) -> None:
+        self._request = request
+        self._reader = reader
+
+    def may_read(self, entity: apiserver.Entity) -> bool:
+        """Return whether the reader may see this part of the Dag."""
+        account = resolve_account(self._reader)
+        return account is not None and apiserver.may_access(
+            account, "GET", entity, self._request.record.dag_id
+        )
+
+    @functools.cached_property
+    def prediction(self) -> Prediction:
+        """The prediction for the Dag version with which the task will resume."""
+        record = self._request.record
+        state = self._request.state
+        if state is None or (version_info := starts.read_effective_dag_version(record.ti_id)) is None:
+            return Prediction({})
+        _, _, version, dag_hash = version_info
+        try:
+            graph = approval_keys.read_graph(record.dag_id, version, dag_hash)
+            question = forecast.classify_request(state, str(version))
+        except (approval_keys.DagVersionNotFound, FormatTooNew, UnreadableDag):
+            return Prediction({})
+        if graph is None or record.task_id not in graph.nodes or graph.nodes[record.task_id].loop:
+            return Prediction({})
+        task_states = stages.read_task_states(record, *_list_relevant_tasks(graph, record.task_id))
+        return predict_run(graph, record.task_id, question, frozenset(task_states.items()))
+
+
+# A task can have thousands of children. Each version of a Dag has one graph object.
+@functools.lru_cache(maxsize=256)
+def _list_relevant_tasks(graph: Graph, task_id: str) -> tuple[set[str], set[str]]:
+    """Return the tasks whose states matter, and those of which only the request's own item does."""
+    node = graph.nodes[task_id]
+    task_ids = set(graph.nodes) if node.children else set()
+    return task_ids, {name for name in task_ids if graph.nodes[name].has_same_groups(node)}
+
+
+@functools.lru_cache(maxsize=256)
+def predict_run(
+    graph: Graph,
+    task_id: str,
+    question: forecast.QuestionKind,
+    known_states: frozenset[tuple[str, frozenset[str | None]]],
+) -> Prediction:
+    """Predict the tasks after a request from the states of the run's tasks."""
+    node = graph.nodes[task_id]
+    task_states = dict(known_states)
+    run = OpenRequest(graph, node, task_states)
+    blocked = find_blocked_work(run, task_states)
+    if not forecast.is_predictable(node):
+        return Prediction({}, blocked=blocked)
+    running = [set(outcome.running) for outcome in forecast.forecast_consequences(run, question).values()]
+    always_running = set.intersection(*running) if len(running) == len(question.options) else set()
+    unaffected = tuple(name for name in run.downstream_tasks if name in always_running)
+    return Prediction(forecast.forecast_options(graph, node, question, task_states), unaffected, blocked)
