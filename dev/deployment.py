@@ -1,7 +1,8 @@
 """A complete Airflow deployment in one process, advanced step by step.
 
 The database, the API server (core API, execution API, auth manager and plugins), the scheduling decisions
-and the task runner are Airflow's own. Only the scheduler loop, the executor and the triggerer are replaced.
+and the task runner are Airflow's own. Only the scheduler loop, the executor and the triggerer are replaced,
+and rendered template fields are not stored.
 Nothing here imports Handoff, so the same tests run against any release of it.
 """
 
@@ -76,6 +77,7 @@ def start(database_url: str) -> Iterator[Deployment]:
             "CORE__LOAD_EXAMPLES": "False",
             "CORE__MIN_SERIALIZED_DAG_UPDATE_INTERVAL": "0",
             "DATABASE__SQL_ALCHEMY_CONN": database_url,
+            "DATABASE__SQL_ALCHEMY_POOL_PRE_PING": "False",
             "DATABASE__EXTERNAL_DB_MANAGERS": "airflow.providers.fab.auth_manager.models.db.FABDBManager",
             "API__BASE_URL": BASE_URL,
             "API_AUTH__JWT_SECRET": secrets.token_hex(32),
@@ -318,6 +320,8 @@ class Deployment:
                 raise WorkerKilled
             if before_call:
                 before_call()
+            if request.url.path.endswith("/rtif"):  # Only the Airflow UI reads the rendered fields.
+                return _httpx.Response(201, json={})
             response = self.execution_api.request(
                 request.method, str(request.url), headers=dict(request.headers), content=request.read()
             )

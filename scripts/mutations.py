@@ -1,6 +1,8 @@
 """Break one line of a copy of the provider at a time, and report whether the tests notice.
 
-The rules of the guards are judged by the tests in ``TESTS``, and all others by the generated histories.
+The rules of the guards are judged by the tests in ``TESTS``, and all others by the generated histories,
+or with --ci by the tests in ``CI_TESTS``.
+
 Other options, such as --minutes and --seed, are passed to ``python -m tests.model.generated``. The unchanged
 provider must pass with the same options.
 """
@@ -72,7 +74,7 @@ MUTATIONS = {
         "if details.released or details.arrived_at is None or details.expires <= float(now):",
         "if True:",
     ),
-    "late-answer-accepted": ("deadline is not None and submission.arrived_at > deadline", "False"),
+    "late-answer-accepted": ("deadline is not None and arrived_at > deadline", "False"),
     "timeout-ignores-tickets": ('if unprocessed.get("tickets"):', "if False:"),
     "timeout-overrules-users": ("if not overruled_users:", "if True:"),
     # Skipping
@@ -244,6 +246,31 @@ TESTS = {
 }
 MUTATIONS |= {name: (pattern, replacement) for name, (pattern, replacement, _) in TESTS.items()}
 
+_RULES = ("tests/unit/operators/test_rules.py", "tests/unit/operators/test_policy.py")
+_OPERATORS = ("tests/unit/operators/test_hitl.py",)
+_ORDER = ("tests/model/test_answer_order.py", "-k")
+#: CI runs only a few histories. These tests notice the same mutations there; the default is ``_RULES``.
+CI_TESTS = {
+    "changed-result-released": ("tests/unit/operators/test_held.py",),
+    "user-may-mark-success": ("tests/model/test_refusals.py",),
+    "records-unprotected": ("tests/model/test_protected_records.py",),
+    "summary-counts-void-outcomes": ("tests/model/test_summaries.py", "-k", "before_a_clear"),
+    "partial-clear-allowed": _TABLES,
+    "start-ignores-pending": _TABLES,
+    "start-ignores-indirect-approvals": _TABLES,
+    "start-needs-every-parent": _TABLES,
+    "retry-taken-for-clear": ("tests/model/test_recovery.py", "-k", "worker_is_killed"),
+    "answer-refused-while-counting": (*_ORDER, "overtake"),
+    "tickets-ignored": (*_ORDER, "overtake"),
+    "late-answer-accepted": (*_ORDER, "late_vote_is_refused"),
+    "timeout-ignores-tickets": (*_ORDER, "however_late"),
+    "timeout-overrules-users": ("tests/model/test_woken_tasks.py", "-k", "does_not_approve"),
+    "majority-is-one": _TABLES,
+    "rejection-skips-first-index": _OPERATORS,
+    "only-direct-tasks-skipped": _OPERATORS,
+    "chosen-branch-skipped": _OPERATORS,
+}
+
 #: Patterns for the plans in which a mutation can have an effect. Without an entry, that is most of them.
 RELEVANT = {
     "correction-keeps-votes": ("'required_approvals': (2|'all')",),
@@ -318,6 +345,7 @@ def main() -> int:
     parser.add_argument(
         "--all-plans", action="store_true", help="also run plans that lack the mutated feature"
     )
+    parser.add_argument("--ci", action="store_true", help="use only tests that CI runs")
     arguments, options = parser.parse_known_args()
     for name in arguments.mutations:
         locate_pattern(MUTATIONS[name][0])  # Fail at once if a line was reworded.
@@ -325,6 +353,8 @@ def main() -> int:
     def build_command(name: str, *, narrow: bool) -> list[str]:
         if name in TESTS:
             return ["pytest", "-q", "-x", "-m", "not full", *TESTS[name][2]]
+        if arguments.ci:
+            return ["pytest", "-q", "-x", "-m", "not full", *CI_TESTS.get(name, _RULES)]
         having = RELEVANT.get(name, ()) if narrow and not arguments.all_plans else ()
         histories = ["tests.model.generated", "--seed", "0", "--histories", "50", *options]
         return [*histories, *(("--having", *having) if having else ())]

@@ -13,6 +13,11 @@ from tests.tools import require_tools
 # Airflow's modules hold a million objects, which the default threshold would scan again and again.
 gc.set_threshold(50_000)
 
+# Cargo builds the SDK several times, and Go builds its standard library once for each setting.
+os.environ.setdefault("CARGO_PROFILE_DEV_DEBUG", "false")
+os.environ.setdefault("CARGO_INCREMENTAL", "0")
+os.environ.setdefault("CGO_ENABLED", "0")
+
 # No test sees the caller's Airflow, and no two processes fill one home.
 for _name in [name for name in os.environ if name.startswith("AIRFLOW_")]:
     del os.environ[_name]
@@ -28,13 +33,57 @@ PATH_MARKERS = {
     "tests/unit/operators/test_standard_": pytest.mark.compat,
     "tests/unit/server/": pytest.mark.xdist_group("server"),
 }
+#: The tests that depend on the Airflow version, and one journey through each other feature.
+VERSIONED_PATHS = (
+    "tests/inprocess/test_human.py",
+    "tests/inprocess/test_runtime.py",
+    "tests/inprocess/test_telemetry.py",
+    "tests/model/test_callback_tasks.py::test_early_callback_is_delivered",
+    "tests/model/test_generated.py",
+    "tests/model/test_once.py",
+    "tests/model/test_partial_clears.py",
+    "tests/model/test_protected_records.py",
+    "tests/model/test_recovery.py",
+    "tests/model/test_refusals.py",
+    "tests/model/test_requester.py",
+    "tests/model/test_slack.py::test_messages_follow_the_vote",
+    "tests/model/test_stale_tabs.py",
+    "tests/model/test_start_check.py",
+    "tests/model/test_withdrawal.py",
+    "tests/model/test_woken_tasks.py",
+    "tests/unit/coordinators/",
+    "tests/unit/guards/",
+    "tests/unit/operators/",
+    "tests/unit/server/",
+    "tests/unit/test_doctor.py",
+    "tests/unit/triggers/",
+)
+#: The tests of SQL that differs between databases: locks, clocks, searches and size limits.
+SQL_PATHS = (
+    "tests/model/test_answer_order.py",
+    "tests/model/test_database_limits.py",
+    "tests/model/test_export_rows.py",
+    "tests/model/test_file_parts.py",
+    "tests/model/test_history.py",
+    "tests/model/test_requester.py",
+    "tests/model/test_woken_tasks.py::test_answer_keeps_a_queued_task",
+)
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """Apply :data:`PATH_MARKERS`."""
+    """Add the markers that follow from a test's path."""
+    if item.nodeid.startswith(VERSIONED_PATHS):
+        item.add_marker(pytest.mark.versioned)
+    if item.nodeid.startswith(SQL_PATHS):
+        item.add_marker(pytest.mark.sql)
     for prefix, marker in PATH_MARKERS.items():
         if item.nodeid.startswith(prefix):
             item.add_marker(marker)
+
+
+def pytest_collection_finish() -> None:
+    """Keep the garbage collector from scanning the imported modules, as pytest makes it do at the end."""
+    gc.freeze()
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:

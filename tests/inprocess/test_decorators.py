@@ -117,6 +117,7 @@ def test_edit_and_approve(human: Human) -> None:
     assert run.xcom("pay") == [{"amount": 399.5, "to": "ada"}, {"amount": {"before": 420, "after": 399.5}}]
 
 
+@pytest.mark.full
 def test_edit_a_model(human: Human) -> None:
     """A result that is a model is corrected under its own rules and comes back as the model."""
 
@@ -204,6 +205,7 @@ def test_a_computed_question(human: Human) -> None:
     assert value["responded_by_user"] == {"id": "grace", "name": "grace"}
 
 
+@pytest.mark.full
 def test_dag_params_are_not_form_fields(human: Human) -> None:
     """The function can still read them."""
 
@@ -233,6 +235,7 @@ def test_dag_params_are_not_form_fields(human: Human) -> None:
     assert run.xcom("talk") == [{"n": 1}, "sales"]
 
 
+@pytest.mark.full
 def test_missing_options_fail_before_the_request_opens(human: Human) -> None:
     """Neither the decorator nor the function names any."""
 

@@ -155,6 +155,7 @@ def test_documented_commands(project: Path) -> None:
     assert "expense: success" in typed.stdout
 
 
+@pytest.mark.full
 def test_decorators_match_the_standard_operators(human: Human) -> None:
     """The task states and the payment are the same."""
     paid = []

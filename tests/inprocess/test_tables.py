@@ -5,7 +5,6 @@ from __future__ import annotations
 import dataclasses
 from datetime import date
 from decimal import Decimal
-from pathlib import Path
 
 import pytest
 from airflow.sdk import DAG, ObjectStoragePath, task
@@ -73,6 +72,7 @@ def test_two_approvers_correct_and_exclude_rows(human):
     assert diff.keys() == {"INV-4103", "reference", "total_eur"}
 
 
+@pytest.mark.full
 def test_excluding_a_difference_keeps_the_old_row(human):
     """A changed or removed row keeps its old values, and an added row is dropped."""
     old = [Price(sku, Decimal("9.90")) for sku in (1, 2, 3, 4)]
@@ -88,6 +88,7 @@ def test_excluding_a_difference_keeps_the_old_row(human):
     assert "4 rows (2 changed, 1 added, 1 removed)" in run.asked[0].content
 
 
+@pytest.mark.full
 def test_old_rows_become_models_like_the_new_ones(human):
     """A database returns dictionaries, and the annotation may say that the function returns a question."""
     question = Question(result=invoices.build_payment_run(2).invoices, before=invoices.build_rows(3, seed=1))
@@ -97,6 +98,7 @@ def test_old_rows_become_models_like_the_new_ones(human):
     assert run.xcom("review") == [old[0], question.result[1], old[2]]
 
 
+@pytest.mark.full
 def test_a_column_is_editable_without_a_row_key(human):
     """Rows are then identified by their number, and cannot be added or removed."""
     proposed = {"invoices": invoices.build_rows(3), "reference": "January"}
@@ -118,6 +120,7 @@ def test_the_validator_of_a_row_reopens_the_request(human):
     assert run.xcom("review") == [lines[0], Line(line_id="b", high_limit=9)]
 
 
+@pytest.mark.full
 def test_an_empty_table_can_be_approved(human):
     """A day without invoices is not an error."""
     human.will("review", "Approve")
@@ -171,7 +174,7 @@ def test_attachments_of_other_operators_in_default_args_are_ignored(human):
     with DAG("shared_defaults", default_args={"attachments": [{"color": "good"}]}) as dag:
         HITLEntryOperator(task_id="entry", subject="Check")
         HITLEntryOperator.partial(task_id="mapped").expand(subject=["Check"])
-        task.approval(task_id="review")(returning(1))()
+        task.approval(task_id="review")(lambda: 1)()
     for name, option in (("entry", "OK"), ("mapped", "OK"), ("review", "Approve")):
         human.will(name, option)
     run = human.run(dag)
@@ -189,58 +192,6 @@ def test_a_local_attachment_is_not_needed_after_the_answer(human, tmp_path):
     human.will("entry", "OK")
     run = human.run(dag)
     assert (run.state, path.exists(), run.asked[0].attachments) == ("success", False, {"report.txt": b"Fine"})
-
-
-@dataclasses.dataclass
-class Unannotated:
-    """A row whose class no annotation names."""
-
-    id: int
-
-
-BAD_INPUT = {
-    "repeated key": ([{"id": 1}, {"id": 2}, {"id": 1}], {}, "'1' in rows 1 and 3"),
-    "missing key": ([{"id": 1}, {"id": None}], {}, "no 'id' in row 2"),
-    "masked key": ([{"password": "x"}], {"row_key": "password"}, "masked"),
-    "nested key": ([{"id": ["a"]}], {}, "row 1, column 'id'"),
-    "NaN": ([{"id": 1, "score": 0.5}, {"id": 2, "score": float("nan")}], {}, "row 2, column 'score'"),
-    "rows": ([{"id": number} for number in range(20_001)], {}, "20,001 rows"),
-    "columns": ([{"id": 1} | {f"c{number}": 1 for number in range(100)}], {}, "101 columns"),
-    "bytes": ([{"id": 1, "text": "x" * 20 * 2**20}], {}, "20 MB"),
-    "before": (Question(result=[{"id": 1}], before=[{"id": 1}] * 2), {}, '"before" has the id'),
-    "class": ([Unannotated(1)], {}, "list[Invoice] | Question"),
-    "mixed": (
-        Question(result=[Unannotated(1)], before=[{"id": 1, "x": 2}]),
-        {"allow_exclude": True},
-        'Row 1 of "before"',
-    ),
-    "field": ({"rows": [{"id": 1}]}, {}, '"rows.id"'),
-    "edit key": ([{"id": 1, "a": 1}], {"edit": ["id"]}, "editable columns are ['a']"),
-    "before without key": (Question(result=[1], before=[2]), {"row_key": None}, 'requires "row_key"'),
-    "missing file": ([], {"attachments": {"a.pdf": Path("/nonexistent/a.pdf")}}, "'a.pdf' was not found"),
-    "large file": (Question(result=[], attachments={"a": bytes(5 * 2**20 + 1)}), {}, "'a' exceeds"),
-    "large files": (Question(result=[], attachments=dict.fromkeys("abc", bytes(2**22))), {}, "With 'c'"),
-    "many files": ([], {"attachments": dict.fromkeys("abcdefghijk", "")}, "11 attachments"),
-}
-
-
-def test_bad_input_fails_the_task_before_it_asks(human):
-    """Each message names the row, the file or the limit."""
-    with DAG("bad_input") as dag:
-        for name, (result, arguments, _) in BAD_INPUT.items():
-            task.approval(task_id=name.replace(" ", "_"), **{"row_key": "id", **arguments})(
-                returning(result)
-            )()
-    run = human.run(dag)
-    for name, (*_, message) in BAD_INPUT.items():
-        error = run.errors[name.replace(" ", "_")]
-        assert isinstance(error, InvalidQuestion), name
-        assert message in str(error)
-
-
-def returning(result):
-    """Return a function that returns *result*."""
-    return lambda: result
 
 
 def test_excluding_requires_a_row_key():

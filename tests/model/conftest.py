@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import gc
 import io
 import os
 
@@ -32,6 +33,7 @@ def airflow(database_url):
     from dev.deployment import start
 
     with start(database_url) as deployment:
+        gc.freeze()  # The API server lives as long as this process.
         yield deployment
 
 

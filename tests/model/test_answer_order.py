@@ -18,8 +18,8 @@ from tests.model.delayed_answers import (
     start_counting_run,
     start_pending_run,
 )
-from tests.model.run import CHANNELS
 from tests.model.scenarios import APPROVAL, CALLBACK, TIMEOUT
+from tests.tiers import mark_full
 
 from airflow_handoff._store.answers import can_resume_with_event
 from airflow_handoff.operators.hitl import Question
@@ -37,17 +37,18 @@ def impatient(monkeypatch):
     monkeypatch.setattr("airflow_handoff.server.services.answers.answer.AnswerService.max_wait", 0)
 
 
-@pytest.mark.parametrize("channel", [one for one in CHANNELS if one != "link"])
-def test_a_late_vote_is_refused(airflow, channel):
+def test_a_late_vote_is_refused(airflow):
     """A signed link expires at the deadline."""
     run = start_pending_run(airflow, APPROVAL, on_timeout="reject")
     airflow.clock.shift(TIMEOUT + MINUTE)
-    response = run.answer("ada", channel=channel)
-    assert (response.status_code, "after the deadline" in response.text) == (409, True), response.text
+    for channel in ("rest", "airflow", "page", "slack"):
+        response = run.answer("ada", channel=channel)
+        assert (response.status_code, "after the deadline" in response.text) == (409, True), channel
     run.advance()
     assert (run.received, run.state("pay"), tickets(run)) == ([], "skipped", [])
 
 
+@pytest.mark.full
 def test_late_vote_does_not_wait_for_the_task_that_applies_the_timeout(airflow):
     run = start_pending_run(airflow, APPROVAL, on_timeout="reject")
     airflow.clock.shift(TIMEOUT + MINUTE)
@@ -55,7 +56,7 @@ def test_late_vote_does_not_wait_for_the_task_that_applies_the_timeout(airflow):
     assert finish_answer(prepare_answer(run, "ada")) == 409
 
 
-@pytest.mark.parametrize("channel", ["airflow", "link", "slack"])
+@pytest.mark.parametrize("channel", ["airflow", *mark_full("link", "slack")])
 def test_an_approval_cannot_overtake_a_delayed_rejection(airflow, channel):
     run = start_counting_run(airflow)
     veto, approval = (
@@ -78,6 +79,7 @@ def test_answer_that_could_be_stored_at_once_waits_for_a_delayed_one(airflow):
     assert (finish_answer(veto), finish_answer(approval)) == (200, 409)
 
 
+@pytest.mark.full
 def test_answers_that_need_not_wait_take_no_ticket(airflow):
     run = start_pending_run(airflow)
     run.approve()
@@ -147,7 +149,7 @@ def test_ticket_of_a_cleared_attempt_holds_no_place(airflow, impatient):
     assert run.answer("cleo").status_code == 200
 
 
-@pytest.mark.parametrize("channel", ["rest", "page"])
+@pytest.mark.parametrize("channel", ["page", *mark_full("rest")])
 def test_vote_in_time_counts_however_late_it_is_processed(airflow, channel):
     run = start_counting_run(airflow, on_timeout="reject")
     vote = send_delayed_answer(run, "bob", channel=channel)
@@ -211,6 +213,7 @@ def test_only_an_identical_retry_keeps_its_arrival_time(airflow, impatient, opti
     assert run.answer("bob", option, quantity).status_code == expected
 
 
+@pytest.mark.full
 def test_late_vote_waits_without_a_ticket(airflow):
     run = start_counting_run(airflow, on_timeout="reject")
     airflow.clock.shift(TIMEOUT + MINUTE)
@@ -247,11 +250,10 @@ def test_revision_starts_a_new_deadline(airflow):
     assert run.answer("ada").status_code == 200
 
 
-@pytest.mark.parametrize("status_", ["success", "progress"])
-def test_late_callback_is_not_accepted(airflow, status_):
+def test_late_callback_is_not_accepted(airflow):
     run = start_pending_run(airflow, CALLBACK, retries=0)
     airflow.clock.shift(TIMEOUT + MINUTE)
-    assert run.answer("ada", status_).status_code == 409
+    assert [run.answer("ada", status).status_code for status in ("progress", "success")] == [409, 409]
     run.advance()
     assert (run.state(), run.received) == ("failed", [])
 
@@ -274,6 +276,7 @@ def test_callback_before_the_deadline_that_progress_has_moved_counts(airflow, st
     assert tickets(run) == [("ada", False), ("ada", True)]
 
 
+@pytest.mark.full
 def test_tickets_are_not_in_the_history_the_timeline_or_the_export(airflow):
     run = start_counting_run(airflow)
     veto, approval = send_delayed_answer(run, "bob", "Reject"), send_delayed_answer(run, "cleo")

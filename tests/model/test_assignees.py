@@ -6,6 +6,7 @@ import pytest
 from dev.payments import Payments, pay
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL, QUORUM
+from tests.tiers import mark_full
 
 from airflow_handoff.operators.hitl import ApprovalOperator, EscalationStep, Group
 
@@ -24,7 +25,7 @@ def pages(run, task_id="ask", user="rita"):
     return [run.airflow.call(user, "GET", f"/handoff/{url}").text for url in urls]
 
 
-@pytest.mark.parametrize("channel", ["airflow", "slack"])
+@pytest.mark.parametrize("channel", ["airflow", *mark_full("slack")])
 def test_an_assignee_is_matched_regardless_of_case(airflow, channel):
     run = pending(airflow, APPROVAL, "Ada")
     assert run.request()["handoff"]["warnings"] == []
@@ -59,6 +60,7 @@ def test_all_assignees_means_each_account_once_and_not_the_requester(airflow):
     assert len(run.received) == 1
 
 
+@pytest.mark.full
 def test_delegation_applies_to_names_in_another_case(airflow):
     run = pending(airflow, QUORUM, "Ada", "Bob")
     run.delegate("ada", "DAN")
@@ -99,7 +101,8 @@ def test_warning_appears_only_if_the_quorum_needs_the_inactive_user(airflow, arg
     assert [OUT_OF_REACH in page for page in pages(run)] == [warns, warns]
 
 
-@pytest.mark.parametrize("assignee", ["ada", "Ada"])
+@pytest.mark.full
+@pytest.mark.parametrize("assignee", ["Ada", "ada"])
 def test_quorum_cannot_be_met_after_an_earlier_stage(airflow, assignee):
     def build():
         review = ApprovalOperator(task_id="review", subject="Review?")

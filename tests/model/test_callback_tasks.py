@@ -6,6 +6,7 @@ import pytest
 from airflow.sdk import task
 from tests.model.run import Run
 from tests.model.scenarios import CALLBACK, Scenario
+from tests.tiers import mark_full
 
 from airflow_handoff.operators.callback import ExternalCallbackOperator
 
@@ -52,6 +53,7 @@ def test_only_an_op_can_reassign_a_callback_to_a_person(airflow):
     assert run.state() == "success"
 
 
+@pytest.mark.parametrize("operator", [VendorCallback, *mark_full(ExternalCallbackOperator)])
 def test_escalated_payload_is_not_audited(airflow, target):
     run = Run(airflow, CALLBACK, on_fatal="hitl_escalate")
     run.advance()
@@ -64,6 +66,7 @@ def test_escalated_payload_is_not_audited(airflow, target):
     assert "quantity" not in log
 
 
+@pytest.mark.parametrize("operator", [VendorCallback])
 def test_early_callback_is_delivered(airflow, target):
     run = Run(airflow, CALLBACK, payload_schema=SCHEMA)
     assert run.answer("ada", quantity=3, task_id=target).is_success
@@ -71,6 +74,7 @@ def test_early_callback_is_delivered(airflow, target):
     assert run.state() == "success"
 
 
+@pytest.mark.parametrize("target", [0, *mark_full(-1)], indirect=True)
 def test_invalid_early_callback_leaves_the_task_waiting(airflow, operator, target):
     run = Run(airflow, CALLBACK, payload_schema=SCHEMA)
     response = run.answer("ada", quantity="three", task_id=target)
@@ -83,6 +87,7 @@ def test_invalid_early_callback_leaves_the_task_waiting(airflow, operator, targe
     assert run.state() == "success"
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("operator", [ExternalCallbackOperator])
 def test_early_callback_is_validated_against_the_rendered_schema(airflow, target):
     run = Run(airflow, CALLBACK, payload_schema={"properties": {"quantity": {"const": "{{ 1 + 2 }} kg"}}})
@@ -91,6 +96,7 @@ def test_early_callback_is_validated_against_the_rendered_schema(airflow, target
     assert run.state() == "success"
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("target", [0], indirect=True)
 def test_invalid_schema_fails_the_mapped_task_and_not_the_sender(airflow, target):
     run = Run(airflow, CALLBACK, payload_schema={"type": "amount"}, retries=0)
@@ -99,6 +105,7 @@ def test_invalid_schema_fails_the_mapped_task_and_not_the_sender(airflow, target
     assert run.state() == "failed"
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("source", ["xcom", "param"])
 def test_mapped_task_resolves_references_in_its_schema(airflow, monkeypatch, source):
     def build(_, **arguments):

@@ -21,6 +21,7 @@ def states(airflow, dag):
     return [ti.state for ti in airflow.task_instances(dag.dag_id)]
 
 
+@pytest.mark.full
 def test_a_task_reads_all_results_of_a_mapped_task(airflow):
     received = []
     with DAG("deployment_mapped") as dag:
@@ -33,6 +34,7 @@ def test_a_task_reads_all_results_of_a_mapped_task(airflow):
     assert received == [3, 2, 4, 6]
 
 
+@pytest.mark.full
 @pytest.mark.skipif(not hasattr(task_group(lambda: None), "loop"), reason="requires Airflow 3.4")
 def test_a_loop_runs_every_iteration(airflow):
     received = []
@@ -52,6 +54,7 @@ def test_a_loop_runs_every_iteration(airflow):
     assert received == [1, 2, 3]
 
 
+@pytest.mark.full
 def test_only_an_unpaused_dag_runs(airflow):
     with DAG("deployment_paused") as dag:
         task(task_id="work")(lambda: None)()

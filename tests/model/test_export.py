@@ -35,6 +35,7 @@ def vote(run, user, option="Approve", **body):
     run.advance()
 
 
+@pytest.mark.full
 def test_correction_cancels_earlier_votes(airflow):
     run = Run(airflow, RESULT_QUORUM)
     vote(run, "ada")
@@ -70,6 +71,7 @@ def _order() -> Order:
     return Order(price=Decimal("10.00"))
 
 
+@pytest.mark.full
 def test_row_of_a_correction_has_the_released_values(airflow):
     run = Run(airflow, APPROVAL)
     with DAG(run.dag_id) as dag:
@@ -140,6 +142,7 @@ def test_mark_success(airflow, target):
     assert "Marked as successful by Olaf Example (olaf)" in history
 
 
+@pytest.mark.full
 def test_mark_success_after_a_rejection(airflow):
     run = Run(airflow, Scenario("task.approval", "Approve"), fail_on_reject=True)
     vote(run, "ada", "Reject")
@@ -151,6 +154,7 @@ def test_mark_success_after_a_rejection(airflow):
     assert "Marked as successful by Olaf Example (olaf)" in page
 
 
+@pytest.mark.full
 def test_clear_cancels_votes(airflow):
     run = Run(airflow, QUORUM)
     vote(run, "ada")
@@ -159,6 +163,7 @@ def test_clear_cancels_votes(airflow):
     assert [one[2:] for one in effects(run)] == [(False, "cancelled"), *[(True, "approved")] * 2]
 
 
+@pytest.mark.full
 def test_unread_answer_without_a_quorum_is_cancelled_by_a_clear(airflow):
     run = Run(airflow, APPROVAL)
     run.advance()
@@ -169,6 +174,7 @@ def test_unread_answer_without_a_quorum_is_cancelled_by_a_clear(airflow):
     assert effects(run) == [("answer", "ada", False, "cancelled"), ("answer", "bob", True, "approved")]
 
 
+@pytest.mark.full
 def test_vote_counts_after_a_retry(airflow):
     run = Run(airflow, QUORUM)
     run.advance()
@@ -195,6 +201,7 @@ def test_callback_has_its_status_and_hash_but_no_payload(airflow):
     assert ("secret-9" in logged, '"status": "success"' in logged) == (False, False)
 
 
+@pytest.mark.full
 def test_download_has_the_requests_of_the_page(airflow, monkeypatch):
     """One run is pending, and in another the amount was corrected."""
     monkeypatch.setattr("airflow_handoff.server.services.audit.history._KEYS_PER_QUERY", 1)
@@ -237,6 +244,7 @@ def test_download_has_control_totals(airflow):
     assert (about["Decisions: rows"], about["Requests without a decision"]) == (2, 0)
 
 
+@pytest.mark.full
 def test_download_of_a_cleared_task_keeps_its_votes(airflow):
     run = Run(airflow, QUORUM)
     run.approve()
@@ -244,6 +252,7 @@ def test_download_of_a_cleared_task_keeps_its_votes(airflow):
     assert [row["Approver"] for row in download_decisions(run)[0]] == ["ada", "bob"]
 
 
+@pytest.mark.full
 def test_download_without_a_temporary_directory_is_an_error_page(airflow, monkeypatch, tmp_path):
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path / "missing"))
     response = airflow.call("admin", "GET", "/handoff/history/export")
@@ -268,6 +277,7 @@ def test_each_question_of_a_task_has_its_outcome(airflow):
     ]
 
 
+@pytest.mark.full
 def test_cells_that_old_entries_cannot_supply_are_empty(airflow):
     run = Run(airflow, APPROVAL)
     run.approve()
@@ -280,6 +290,7 @@ def test_cells_that_old_entries_cannot_supply_are_empty(airflow):
     assert {row.get(name) for name in ("Subject", "Counted", "Outcome", "Dag version")} == {None}
 
 
+@pytest.mark.full
 def test_download_follows_the_history_filters(airflow):
     run = Run(airflow, QUORUM, params={"supplier": Param("Müller & Söhne GmbH", type="string")})
     vote(run, "ada", comment="=1/2")
@@ -297,6 +308,7 @@ def test_download_follows_the_history_filters(airflow):
     assert airflow.call("admin", "GET", "/handoff/history/export?since=31.1.2027").status_code == 400
 
 
+@pytest.mark.full
 def test_result_beside_a_body_is_found_and_exported(airflow):
     run = Run(airflow, APPROVAL)
     with DAG(run.dag_id) as dag:

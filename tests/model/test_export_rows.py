@@ -40,6 +40,7 @@ from airflow_handoff.notifications.teams import RequestTeamsMessage
 from airflow_handoff.notifications.webhook import RequestWebhook
 
 
+@pytest.mark.full
 def test_150_rows_without_a_key_are_exported_after_the_run_is_deleted(airflow, cli):
     run = Review(airflow, invoices.build_payment_run(150), PaymentRun, edit=True)
     rows = json.loads(invoices.build_payment_run(150).model_dump_json(round_trip=True))["invoices"]
@@ -118,6 +119,7 @@ def test_table_is_exported_and_downloaded_after_the_run_is_deleted(airflow, cli,
     assert len(json.loads((tmp_path / "later" / "released.json").read_text())) == 399
 
 
+@pytest.mark.full
 def test_excluding_a_difference_exports_the_old_values(airflow):
     old, new = (
         [{"sku": 1, "price": 5}, {"sku": 2, "price": 6}],
@@ -218,6 +220,7 @@ def test_messages_summarize_a_table(airflow, hooks, cli, edit):
         assert not re.search(f"{iban}|row.changes|excluded.rows|Approve:", message, re.IGNORECASE), message
 
 
+@pytest.mark.full
 def test_approver_who_is_asked_again_reads_what_the_other_changed(airflow, hooks):
     run = Review(
         airflow, invoices.build_payment_run(20), PaymentRun, required_approvals=2, **INVOICES, **hooks[0]
@@ -280,6 +283,7 @@ def test_email_is_smaller_than_gmail_clips(airflow, hooks, result):
     ]
 
 
+@pytest.mark.full
 def test_chat_tables_need_no_monospaced_font(airflow, hooks):
     Review(
         airflow,

@@ -14,6 +14,12 @@ from tests.model.generated.channels import CHANNELS
 
 SEED = 140
 SELECTION = list(itertools.islice(search.plans_for(SEED, short=True), planner.ROUND))
+#: CI runs the smallest Dag of each of these shapes. ``tests/unit/guards`` has the rules of all shapes.
+SHAPES_IN_CI = ("chain", "branch", "summary", "mapped", "threshold")
+PLANS_IN_CI = [
+    min((plan for plan in SELECTION if plan.shape == shape), key=lambda plan: len(plan.nodes))
+    for shape in SHAPES_IN_CI
+]
 
 
 @pytest.fixture(scope="module")
@@ -27,7 +33,11 @@ def reached(result):
     return sum((result(plan.number).reached for plan in SELECTION), Counter())
 
 
-@pytest.mark.parametrize("plan", SELECTION, ids=lambda plan: f"{plan.number}-{plan.shape}")
+@pytest.mark.parametrize(
+    "plan",
+    [pytest.param(plan, marks=() if plan in PLANS_IN_CI else pytest.mark.full) for plan in SELECTION],
+    ids=lambda plan: f"{plan.number}-{plan.shape}",
+)
 def test_tasks_run_if_and_only_if_they_are_approved(result, plan):
     if result(plan.number).failure:
         pytest.fail(result(plan.number).report, pytrace=False)
@@ -47,9 +57,10 @@ def test_no_timeout_overrules_a_user_while_a_woken_task_waits(airflow):
         assert not result.failure, result.report
         reached += result.reached
         # Whether an answer meets a woken task depends on chance and on the Airflow version.
-        if count >= 3 and reached["answer to a woken task"]:
+        if count >= 3 and reached["answer to a woken task"] and reached["withdrawal from a woken task"]:
             break
     assert reached["answer to a woken task"] > 0
+    assert reached["withdrawal from a woken task"] > 0
     assert reached["turned away"] > 0
 
 
@@ -73,6 +84,7 @@ def test_the_selection_has_every_shape_operator_and_policy_argument():
     assert {name for node in nodes for name in node.arguments} >= {*plans.POLICY, *plans.APPROVAL_POLICY}
 
 
+@pytest.mark.full
 def test_the_selection_reaches_every_action_and_channel(airflow, reached):
     offered = endpoints.operations(airflow).keys()
     actions = {name for name, action in ACTIONS.items() if offered >= set(action.needs)}
@@ -81,6 +93,7 @@ def test_the_selection_reaches_every_action_and_channel(airflow, reached):
     assert {*actions, *CHANNELS, *delays, "undisturbed run"} - reached.keys() == set()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("auth_manager", plans.AUTH_MANAGERS)
 def test_the_selection_reaches_every_endpoint_with_which_a_user_changes_state(airflow, reached, auth_manager):
     with airflow.use_auth_manager(auth_manager):

@@ -11,6 +11,7 @@ import pytest
 from pydantic import BaseModel
 from tests.model.exports import export_sheets, read_released_rows
 from tests.model.reviews import Review
+from tests.tiers import list_seeds
 
 from airflow_handoff.decorators import Question
 from airflow_handoff.server.pages.table import grid
@@ -154,7 +155,7 @@ def is_cell_of(cell, value):
     return Decimal(str(cell)) == value if isinstance(value, Decimal) else cell == value
 
 
-@pytest.mark.parametrize("seed", [pytest.param(n, marks=[pytest.mark.full] * (n >= 4)) for n in range(48)])
+@pytest.mark.parametrize("seed", list_seeds(ci=[3], full=12, matrix=48))
 def test_downstream_receives_what_the_last_page_showed(airflow, monkeypatch, seed):
     """Two users edit different rows at the same time, for one to three rounds."""
     monkeypatch.setattr(grid, "PAGE_ROWS", 5)

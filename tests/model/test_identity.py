@@ -14,8 +14,9 @@ from dev.payments import Payments, pay
 from dev.receivers import build_smtp_environment, run_mail_server
 from sqlalchemy import event, update
 from sqlalchemy.exc import OperationalError
-from tests.model.run import CHANNELS, Run
+from tests.model.run import Run
 from tests.model.scenarios import APPROVAL, QUORUM, USERS
+from tests.tiers import mark_full
 
 from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.operators.hitl import ApprovalOperator
@@ -62,19 +63,19 @@ def test_user_assigned_by_email_address_has_one_vote(airflow):
     assert run.received
 
 
-@pytest.mark.parametrize("channel", [one for one in CHANNELS if one in ("rest", "airflow", "page")])
 @pytest.mark.compat
-def test_only_assignees_with_permission_can_answer(airflow, channel):
+def test_only_assignees_with_permission_can_answer(airflow):
     run = Run(airflow, APPROVAL, assigned_users=["ada", "viewer", "cleo"])
     run.advance()
     airflow.edit_user("cleo", active=False)
     for user in (None, "viewer", "bob", "cleo", "olaf", "admin"):
-        assert run.answer(user, channel=channel).status_code in (401, 403), user
+        for channel in ("rest", "airflow", "page"):
+            assert run.answer(user, channel=channel).status_code in (401, 403), (user, channel)
     assert not run.request()["response_received"]
-    assert run.answer("ada", channel=channel).status_code < 400
+    assert run.answer("ada", channel="page").status_code < 400
 
 
-@pytest.mark.parametrize("scenario", [APPROVAL, QUORUM], ids=repr)
+@pytest.mark.parametrize("scenario", [QUORUM, *mark_full(APPROVAL)], ids=repr)
 def test_roles_and_email_addresses_need_no_resolver(airflow, scenario):
     run = Run(airflow, scenario, assigned_users=["role:Op", "email:dan@example.org"])
     run.advance()
@@ -135,13 +136,13 @@ def test_links_are_disabled_if_the_revocations_cannot_be_decrypted(airflow):
     assert airflow.call(None, "GET", run.links("cleo")[0]).status_code == 503
 
 
-@pytest.mark.parametrize("cookie", ["_token={}", "_token={}; _token=stale", "_token=stale; _token={}"])
-def test_user_cannot_mark_an_approval_as_successful(airflow, cookie):
+def test_user_cannot_mark_an_approval_as_successful(airflow):
     run = Run(airflow, APPROVAL)
     run.advance()
     path, body = f"{run.path}/taskInstances/ask", {"new_state": "success"}
-    headers = {"cookie": cookie.format(airflow.token("bob"))}
-    assert airflow.call(None, "PATCH", path, json=body, headers=headers).status_code in (401, 403)
+    for cookie in ("_token={}", "_token={}; _token=stale", "_token=stale; _token={}"):
+        headers = {"cookie": cookie.format(airflow.token("bob"))}
+        assert airflow.call(None, "PATCH", path, json=body, headers=headers).status_code in (401, 403)
     assert run.state() == "pending"
     headers = {"cookie": f"_token={airflow.token('olaf')}"}
     assert airflow.call(None, "PATCH", path, json=body, headers=headers).status_code == 200

@@ -9,6 +9,7 @@ import pytest
 from dev.receivers import run_web_server
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL
+from tests.tiers import mark_full
 
 from airflow_handoff.notifications.slack import RequestSlackMessage
 from airflow_handoff.notifications.smtp import RequestMail
@@ -22,6 +23,7 @@ def wait(run, **duration):
     run.advance()
 
 
+@pytest.mark.full
 def test_timers_pause_over_the_weekend(airflow):
     """A request from Friday noon is reminded on Monday, escalated on Tuesday and approved on Wednesday."""
     now = datetime.now(timezone.utc)
@@ -45,7 +47,7 @@ def test_timers_pause_over_the_weekend(airflow):
     assert run.state("pay") == "success"
 
 
-@pytest.mark.parametrize("convert", [lambda due: due, str, lambda due: due.replace(tzinfo=None)])
+@pytest.mark.parametrize("convert", [str, *mark_full(lambda due: due, lambda due: due.replace(tzinfo=None))])
 def test_a_datetime_is_a_due_date(airflow, convert):
     """A template renders it as a string."""
     due = convert(datetime.now(timezone.utc) + timedelta(hours=3))

@@ -51,11 +51,10 @@ def test_result_survives_a_retry_but_not_a_clear_or_its_run(airflow):
 @pytest.mark.parametrize(
     ("history", "tries", "calls"),
     [
-        ("retry", 2, 1),
-        ("clear clear", 1, 3),
+        pytest.param("clear clear", 1, 3, marks=pytest.mark.full),
         ("retry clear", 1, 2),
         ("clear retry", 2, 2),
-        ("retry recreate", 1, 2),
+        pytest.param("retry recreate", 1, 2, marks=pytest.mark.full),
     ],
 )
 def test_definitions_of_the_last_clear_agree(airflow, history, tries, calls):

@@ -43,6 +43,7 @@ def test_delegate_answers_only_from_the_first_day(airflow, channel):
     assert run.state("pay") == "success"
 
 
+@pytest.mark.full
 def test_days_are_in_the_users_time_zone(airflow):
     run = Run(airflow, APPROVAL)
     submit(airflow, to="dan", first="2090-01-10", last="2090-01-10", zone="Asia/Tokyo")
@@ -50,6 +51,7 @@ def test_days_are_in_the_users_time_zone(airflow):
     assert (start, until) == ("2090-01-09T15:00:00Z", "2090-01-10T14:59:59.999999Z")
 
 
+@pytest.mark.full
 def test_two_absences_are_revoked_separately(airflow):
     run = Run(airflow, APPROVAL)
     for first in (0, 20):

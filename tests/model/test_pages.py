@@ -8,6 +8,7 @@ import pytest
 from airflow.sdk import Param
 from tests.model.run import Forms, Run
 from tests.model.scenarios import QUORUM, Scenario
+from tests.tiers import mark_full
 
 APPROVAL = Scenario("ApprovalOperator", "Approve", "Reject")
 
@@ -17,7 +18,7 @@ def page(run, user="ada"):
     return run.airflow.call(user, "GET", f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=ask").text
 
 
-@pytest.mark.parametrize("name", ["Dan", "dan@example.org", "dan example"])
+@pytest.mark.parametrize("name", ["dan example", *mark_full("Dan", "dan@example.org")])
 def test_reassign_by_name_or_email(airflow, name):
     """A partial name gets suggestions, and the note reaches the new assignee."""
     run = Run(airflow, APPROVAL)
@@ -79,7 +80,7 @@ def test_login_returns_to_the_page_from_the_home_page(airflow):
     )
 
 
-@pytest.mark.parametrize("scenario", [APPROVAL, QUORUM], ids=repr)
+@pytest.mark.parametrize("scenario", [QUORUM, *mark_full(APPROVAL)], ids=repr)
 def test_closed_request_shows_its_body_without_the_vote_count(airflow, scenario):
     """A bold line of the Dag author's is kept."""
     run = Run(airflow, scenario, body="**420 EUR for 3 chairs.**")

@@ -8,6 +8,7 @@ import pytest
 from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import task, task_group
 from dev.payments import Payments, add_step, invoices, pay, review
+from tests.tiers import mark_full
 
 from airflow_handoff._store import dags
 from airflow_handoff.compat.versions import HAS_REGIONS
@@ -28,7 +29,7 @@ def quoting(operator=ApprovalOperator, **arguments):
     return build
 
 
-@pytest.mark.parametrize("votes", [(), ("ada",), ("ada", "cleo")], ids=len)
+@pytest.mark.parametrize("votes", [("ada",), *mark_full((), ("ada", "cleo"))], ids=len)
 def test_clear_must_include_the_request_and_the_tasks_between(airflow, votes):
     run = Payments(airflow, quoting(required_approvals=2))
     for user in votes:
@@ -53,7 +54,7 @@ def test_other_ways_to_run_the_task_again(airflow):
     assert run.call("bob", "POST", f"{run.path}/clear", dry_run=False).status_code == 200
 
 
-@pytest.mark.parametrize("state", ["failed", "skipped"])
+@pytest.mark.parametrize("state", ["failed", *mark_full("skipped")])
 def test_closing_the_request_first_does_not_keep_an_outdated_subject(airflow, state):
     run = Payments(airflow, quoting())
     run.mark("approve", state)
@@ -69,6 +70,7 @@ def test_marking_the_input_as_failed_first_does_not_exempt_it(airflow):
     assert "Also clear approve " in run.clear("total", "describe", "pay").text
 
 
+@pytest.mark.full
 def test_task_that_failed_before_the_request_opened_can_be_retried(airflow):
     def build():
         task(task_id="load")(lambda: 1 / 0)() >> ApprovalOperator(
@@ -104,7 +106,7 @@ def test_op_is_exempt(airflow):
     assert run.paid == [4200]
 
 
-@pytest.mark.parametrize("operator", [HITLEntryOperator, ExternalCallbackOperator])
+@pytest.mark.parametrize("operator", [ExternalCallbackOperator, *mark_full(HITLEntryOperator)])
 def test_tasks_that_approve_nothing_do_not_restrict_clearing(airflow, operator):
     assert Payments(airflow, quoting(operator)).clear("total").status_code == 200
 
@@ -133,6 +135,7 @@ def test_teardown_that_airflow_adds_to_a_clear_is_exempt(airflow):
     assert Payments(airflow, build).clear("export", include_downstream=True).status_code == 200
 
 
+@pytest.mark.full
 def test_one_item_of_a_mapped_group_can_be_cleared(airflow):
     def build():
         @task_group(prefix_group_id=False)
@@ -153,12 +156,6 @@ def test_deleting_one_instance_of_a_mapped_approval_is_refused(airflow):
         run.answer("review", "Approve", index=index)
     response = run.call("bob", "DELETE", f"{run.path}/taskInstances/review?map_index=2")
     assert (response.status_code in (405, 409), run.paid) == (True, [])
-
-
-def test_run_can_be_deleted(airflow):
-    run = Payments(airflow, quoting())
-    run.answer("approve", "Approve")
-    assert airflow.call("bob", "DELETE", run.path).status_code == 204
 
 
 @pytest.mark.skipif(not HAS_REGIONS, reason="requires the bulk endpoint for runs")

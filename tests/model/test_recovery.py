@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL, CALLBACK, QUORUM, RESULT_QUORUM, SCENARIOS
+from tests.tiers import mark_full
 
-MAIN_SCENARIOS = [APPROVAL, QUORUM, RESULT_QUORUM, CALLBACK]
+MAIN_SCENARIOS = [APPROVAL, RESULT_QUORUM, CALLBACK]
 OTHER_SCENARIOS = [
     pytest.param(scenario, marks=pytest.mark.full) for scenario in SCENARIOS if scenario not in MAIN_SCENARIOS
 ]
@@ -22,7 +23,7 @@ def test_answer_counts_after_the_resumed_worker_is_killed(airflow, scenario):
     assert run.received == [scenario.values(4)]
 
 
-@pytest.mark.parametrize("scenario", [APPROVAL, QUORUM, CALLBACK], ids=repr)
+@pytest.mark.parametrize("scenario", [QUORUM, CALLBACK, *mark_full(APPROVAL)], ids=repr)
 def test_answers_of_a_deleted_run_do_not_count(airflow, scenario):
     run = Run(airflow, scenario)
     run.approve()
@@ -59,7 +60,7 @@ def test_reassignment_ends_with_its_task_instance(airflow):
     assert (run.state(), run.answer("dan").status_code) == ("pending", 403)
 
 
-@pytest.mark.parametrize("voters", [("ada",), ("ada", "bob")])
+@pytest.mark.parametrize("voters", [("ada",), *mark_full(("ada", "bob"))])
 @pytest.mark.parametrize("retries_at_clear", [1, 0])
 def test_clear_asks_again_whatever_happens_to_retries(airflow, voters, retries_at_clear):
     run = Run(airflow, QUORUM, retries=1)
@@ -71,6 +72,7 @@ def test_clear_asks_again_whatever_happens_to_retries(airflow, voters, retries_a
     assert (run.state(), run.voters()) == ("pending", [])
 
 
+@pytest.mark.full
 def test_early_callback_survives_a_retry_and_a_conflicting_one_is_denied(airflow):
     for calls in range(1, 30):
         run = Run(airflow, CALLBACK)
@@ -90,7 +92,12 @@ def test_early_callback_of_a_deleted_run_does_not_count(airflow):
     assert run.state() == "pending"
 
 
-@pytest.mark.parametrize("scenario", [one for one in SCENARIOS if one.no and one != CALLBACK][2::2], ids=repr)
+REJECTABLE = [
+    scenario for scenario in SCENARIOS if scenario.no and not scenario.policy and scenario != CALLBACK
+]
+
+
+@pytest.mark.parametrize("scenario", [REJECTABLE[0], *mark_full(*REJECTABLE[1:])], ids=repr)
 def test_rejection_applies_to_a_task_that_is_added_later(airflow, scenario):
     run = Run(airflow, scenario)
     run.advance()
@@ -116,6 +123,7 @@ def test_edited_early_callback_does_not_count(airflow):
     assert run.ok("olaf", "GET", "/api/v2/variables")["variables"] == []
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("status", "state", "received"), [("success", "success", [{"quantity": 3}]), ("fatal", "failed", [])]
 )

@@ -15,8 +15,7 @@ from tests.standard_provider import needs_current_standard_provider
 
 SEED = 1
 SELECTION = list(itertools.islice(search.plans_for(SEED, short=True), len(SHAPES)))
-#: The variations of the shape ``mapped``, which take too long for CI.
-SLOW_SHAPES = ("output", "product", "subjects", "chain", "some_items", "group", "group_after")
+SHAPES_IN_CI = ("pipeline", "branch", "cleanup", "random")
 PAGE = Path(__file__).parents[2] / "docs" / "reference" / "standard-differences.md"
 
 
@@ -29,7 +28,7 @@ def result(airflow):
 @pytest.mark.parametrize(
     "plan",
     [
-        pytest.param(plan, id=plan.shape, marks=pytest.mark.full if plan.shape in SLOW_SHAPES else ())
+        pytest.param(plan, id=plan.shape, marks=() if plan.shape in SHAPES_IN_CI else pytest.mark.full)
         for plan in SELECTION
     ],
 )

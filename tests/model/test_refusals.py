@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
 from airflow.api_fastapi.core_api.datamodels.task_instances import BulkTaskInstanceBody
 from dev.payments import Payments, add_step, pay
 
@@ -48,20 +47,25 @@ def snapshot(run):
     return found["state"], found["note"], [(ti.task_id, ti.state, run.note(ti.task_id)) for ti in tasks]
 
 
-@pytest.mark.parametrize("action", ACTIONS)
-def test_refused_action_changes_nothing(airflow, action):
-    """Airflow 3.3.1 commits the skipped tasks of a run before it marks the pending ones."""
-    run = Payments(airflow, build)
-    before = snapshot(run)
+def send_action(run, action):
+    """Try an action as a User."""
     method, path, body = ACTIONS[action]
     path = path.format(run=run.path, dag=f"/api/v2/dags/{run.dag_id}")
     # Airflow 3.2.0 and 3.2.1 ignore an entity that does not name its run, and 3.1 refuses one that does.
     if "actions" in body and "dag_run_id" in BulkTaskInstanceBody.model_fields:
         entity = {**BULK_MARK, "dag_id": run.dag_id, "dag_run_id": "R"}
         body = {"actions": [{"action": "update", "entities": [entity]}]}
-    response = run.call("bob", method, path, **body)
-    assert snapshot(run) == before
-    assert response.status_code in (403, 409) or "without an answer" in response.text, response.text
+    return run.call("bob", method, path, **body)
+
+
+def test_refused_action_changes_nothing(airflow):
+    """Airflow 3.3.1 commits the skipped tasks of a run before it marks the pending ones."""
+    run = Payments(airflow, build)
+    before = snapshot(run)
+    for action in ACTIONS:
+        response = send_action(run, action)
+        assert snapshot(run) == before, action
+        assert response.status_code in (403, 409) or "without an answer" in response.text, action
     run.answer("ask", "Approve")
     assert run.paid == [42]
 

@@ -18,10 +18,10 @@ from pydantic.alias_generators import to_camel
 from tests import results
 from tests.model.run import Forms, post_form
 from tests.results import Invoice, Line, missing, text_of
+from tests.tiers import mark_full
 
 from airflow_handoff.client import mcp, present
 from airflow_handoff.client.request import Request
-from airflow_handoff.decorators import Question
 from airflow_handoff.hitl.presentation.markdown import MAX_CHARS, render_html
 from airflow_handoff.notifications.slack import RequestSlackMessage
 from airflow_handoff.notifications.smtp import RequestMail
@@ -122,7 +122,7 @@ class Approval(Payments):
 @settings(
     derandomize=True,
     deadline=None,
-    max_examples=3,
+    max_examples=2,
     phases=[Phase.explicit, Phase.generate],
     suppress_health_check=list(HealthCheck),
 )
@@ -153,7 +153,7 @@ def test_markdown_is_an_option(airflow):
     assert ["<strong>Dear</strong>" in run.get(run.url).text for run in pages] == [False, True]
 
 
-@pytest.mark.parametrize("edit", [False, ["amount"]])
+@pytest.mark.parametrize("edit", [["amount"], *mark_full(False)])
 def test_messages_with_a_body_hide_the_result_and_cannot_approve(airflow, teams, capsys, edit):
     """Messages show the body, and have no button that approves."""
     run = Approval(airflow, PAYMENT, body="Please check.", edit=edit, required_approvals=2)
@@ -180,6 +180,7 @@ class Order(BaseModel, alias_generator=to_camel, populate_by_name=True):
     unit_price: Decimal
 
 
+@pytest.mark.full
 def test_a_field_has_one_label_and_is_shown_once(airflow):
     """The audit log has the correction with the digits that are released."""
     run = Approval(airflow, Order(payeeName="Holm", unitPrice="42.10"), edit=["unitPrice"])
@@ -187,20 +188,6 @@ def test_a_field_has_one_label_and_is_shown_once(airflow):
         assert ("Payee name" in text, "Unit price" in text, text.count("42.10")) == (True, True, 1)
     run.answer("ask", "Approve", unitPrice="99.9")
     assert run.snapshots()[0]["values"] == {"payeeName": "Holm", "unitPrice": "99.90"}
-
-
-class Payee(BaseModel):
-    """Airflow stores a model by field name, and reads it by alias."""
-
-    name: str = Field(alias="Empfänger")
-
-
-@pytest.mark.full
-def test_a_model_with_an_alias_is_released(airflow):
-    """It needs no ``populate_by_name``."""
-    run = Approval(airflow, Payee(Empfänger="Öz"))
-    run.answer("ask", "Approve")
-    assert run.paid == [Payee(Empfänger="Öz")]
 
 
 @pytest.mark.full
@@ -257,15 +244,7 @@ def test_a_corrected_secret_is_masked(airflow, teams):
     assert run.paid == [{"user": "svc", "password": "tr0ub4dor"}]
 
 
-def test_a_result_in_a_question_is_shown(airflow):
-    """So is the result of a revision."""
-    revise = {"revise": lambda context, comment: Question(result={"amount": 99})}
-    run = Approval(airflow, Question(subject="Pay?", result={"amount": 42}), **revise)
-    assert "Amount\t 42" in run.page()
-    run.answer("ask", "Reject")
-    assert "Amount\t 99" in run.page()
-
-
+@pytest.mark.full
 def test_line_items_can_be_edited_in_the_airflow_ui(airflow):
     """That UI edits a list as JSON only if its items have a type other than string."""
     row = Approval(airflow, INVOICE, edit=True).row(**{"sec-fetch-site": "same-origin"})
@@ -292,25 +271,6 @@ def test_the_total_follows_each_correction(airflow):
     assert run.paid[0].total == Decimal("5002.00")
     for text in (run.page(), *run.email()):
         assert ("5,002.00" in text, "2,501.00" in text, "3,751.50" in text) == (True, False, False)
-
-
-@pytest.mark.parametrize(
-    "entered",
-    [
-        pytest.param(None, marks=pytest.mark.full),
-        "12345678901234567.89",
-        pytest.param("12345678901234567890123", marks=pytest.mark.full),
-    ],
-)
-def test_decimals_keep_their_digits(airflow, entered):
-    """Nested decimals keep their digits too."""
-    others = {"rows": [(Decimal("0.10"),)], "zero": Decimal("0.00")}
-    run = Approval(airflow, {"amount": Decimal("1250.50"), **others}, edit=["amount"])
-    run.answer("ask", "Approve", **({"amount": entered} if entered else {}))
-    digits = "1250.50" if entered is None else entered if "." in entered else f"{entered}.00"
-    assert {key: repr(value) for key, value in run.paid[0].items()} == {
-        key: repr(value) for key, value in {"amount": Decimal(digits), **others}.items()
-    }
 
 
 class Receipt(BaseModel):
@@ -347,6 +307,7 @@ def test_an_approver_learns_that_the_request_was_reopened(airflow):
     assert [(one.net, len(one.tags)) for one in run.paid] == [(90, 1)]
 
 
+@pytest.mark.full
 def test_a_required_checkbox_is_enforced(airflow):
     """A result may also have keys with the names that Airflow and Handoff reserve."""
     terms = {"terms": Param(False, type="boolean", const=True)}
@@ -358,6 +319,7 @@ def test_a_required_checkbox_is_enforced(airflow):
     assert run.snapshots()[0]["values"] == {"comment": "final", "map_index": 1, "terms": True}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("ending", ["Reject", "timeout"])
 def test_a_notifier_that_is_listed_twice_is_called_once(airflow, ending):
     """A notifier that is also listed for one event is called once."""

@@ -9,6 +9,7 @@ from airflow.sdk import Param
 from dev.slack_workspace import TEAM, sign_interaction
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL, QUORUM, RESULT_QUORUM
+from tests.tiers import mark_full
 
 from airflow_handoff._airflow.slack import _authenticate_client
 from airflow_handoff.notifications.slack import RequestSlackMessage
@@ -44,7 +45,7 @@ def test_messages_follow_the_vote(run, slack):
     assert [one["channel"] for one in entries if one["who"] == "ada"] == ["slack"]
 
 
-@pytest.mark.parametrize("channels", [("slack", "page"), ("page", "slack")])
+@pytest.mark.parametrize("channels", [("slack", "page"), *mark_full(("page", "slack"))])
 def test_a_click_and_a_login_are_one_vote(run, channels):
     """Both resolve to the same account."""
     for channel in channels:
@@ -121,6 +122,7 @@ def test_a_correction_in_a_modal_keeps_the_types(airflow, slack):
     assert run.received == [RESULT_QUORUM.values(5)]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("comment", ["required", "required_on_reject", "optional"])
 def test_slack_requires_the_comment_only_if_every_answer_needs_it(airflow, slack, comment):
     """Slack labels an optional block as such."""
@@ -130,6 +132,7 @@ def test_slack_requires_the_comment_only_if_every_answer_needs_it(airflow, slack
     assert block["optional"] == (comment != "required")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("name", ["comment", "why"])
 def test_a_modal_has_one_place_for_a_reason(airflow, slack, name):
     """The message says what happens at the deadline."""
@@ -166,6 +169,7 @@ def test_unsupported_request_links_to_the_page(airflow, slack, arguments):
     assert list(slack.buttons(CHANNEL)) == ["Review request"]
 
 
+@pytest.mark.full
 def test_click_in_an_organization_wide_app(run, slack, monkeypatch):
     """Slack sends no workspace with it."""
     monkeypatch.setattr(slack, "organization", {"enterprise_id": "E1", "is_enterprise_install": True})
@@ -176,6 +180,7 @@ def test_click_in_an_organization_wide_app(run, slack, monkeypatch):
     _authenticate_client.cache_clear()
 
 
+@pytest.mark.full
 def test_modal_from_the_other_side_of_a_connect_channel(run, slack):
     """Its team is the user's, and only the view names the app's workspace."""
     view = slack.deliver(slack.click("UADA", slack.buttons(CHANNEL)["Answer with comment"]))
@@ -185,14 +190,16 @@ def test_modal_from_the_other_side_of_a_connect_channel(run, slack):
     assert "Answer saved" in slack.deliver(submission)["text"]
 
 
+@pytest.mark.full
 def test_expired_trigger_is_reported(run, slack):
     """The user would otherwise see nothing happen."""
     click = slack.click("UADA", slack.buttons(CHANNEL)["Answer with comment"]) | {"trigger_id": "expired"}
     assert "could not be opened" in slack.deliver(click)["text"]
 
 
-@pytest.mark.parametrize("interactive", [False, True])
-@pytest.mark.parametrize("member", ["U012AB3CD ", "u012ab3cd", "<@U012AB3CD>"])
+@pytest.mark.parametrize(
+    ("member", "interactive"), [("U012AB3CD ", False), ("u012ab3cd", True), ("<@U012AB3CD>", False)]
+)
 def test_signed_link_comes_with_a_warning_and_never_with_buttons(airflow, slack, interactive, member):
     """The member ID may be typed in several ways."""
     Run(
@@ -203,6 +210,7 @@ def test_signed_link_comes_with_a_warning_and_never_with_buttons(airflow, slack,
     assert ["token=" in message, "Do not forward" in message] == [not interactive] * 2
 
 
+@pytest.mark.full
 def test_message_with_a_long_subject_is_updated(airflow, slack):
     """An update allows less text than a new message."""
     run = Run(airflow, APPROVAL, subject="R&D " * 900)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from tests.model.run import Run
 from tests.model.scenarios import QUANTITY, Scenario
+from tests.tiers import mark_full
 
 from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.decorators import Question
@@ -33,7 +34,7 @@ def load(run, user, headers):
 @pytest.mark.parametrize("headers", CLIENTS)
 def test_a_vote_does_not_outdate_a_tab(airflow, headers):
     """All approvers open the request before the first one votes."""
-    run = Run(airflow, THREE_VOTES)
+    run = Run(airflow, THREE_VOTES, notifiers=[])
     run.advance()
     for approve in [load(run, user, headers) for user in ("ada", "bob", "cleo")]:
         assert approve() == 200
@@ -42,10 +43,16 @@ def test_a_vote_does_not_outdate_a_tab(airflow, headers):
 
 
 @pytest.mark.parametrize("headers", CLIENTS)
-@pytest.mark.parametrize("earlier_votes", [(), ("dan",)])
+@pytest.mark.parametrize("earlier_votes", [("dan",), *mark_full(())])
 def test_a_correction_outdates_a_tab(airflow, headers, earlier_votes):
     """It stays outdated if the corrector votes again, and a tab that shows the correction is current."""
-    run = Run(airflow, THREE_VOTES, assigned_users=["ada", "bob", "cleo", "dan"], required_rejections=2)
+    run = Run(
+        airflow,
+        THREE_VOTES,
+        notifiers=[],
+        assigned_users=["ada", "bob", "cleo", "dan"],
+        required_rejections=2,
+    )
     run.advance()
     for user in earlier_votes:
         run.approve(user)
@@ -62,7 +69,7 @@ def test_a_correction_outdates_a_tab(airflow, headers, earlier_votes):
 @pytest.mark.parametrize("headers", CLIENTS)
 def test_a_clear_outdates_a_tab(airflow, headers):
     """The new attempt has the same question, and already has a vote."""
-    run = Run(airflow, THREE_VOTES)
+    run = Run(airflow, THREE_VOTES, notifiers=[])
     run.advance()
     approve = load(run, "bob", headers)
     run.clear()
@@ -73,7 +80,7 @@ def test_a_clear_outdates_a_tab(airflow, headers):
 @pytest.mark.skipif(not HAS_REGIONS, reason="Needs request_created_at")
 def test_a_new_round_outdates_a_tab(airflow):
     """The new round has the same question, and already has a vote."""
-    run = Run(airflow, THREE_VOTES, revise=lambda context, comment: Question())
+    run = Run(airflow, THREE_VOTES, notifiers=[], revise=lambda context, comment: Question())
     run.advance()
     approve = load(run, "bob", {})
     assert run.answer("ada", "Reject").status_code == 200

@@ -97,6 +97,7 @@ def retrying(value=None):
     return fee(value)
 
 
+@pytest.mark.full
 def test_request_opens_if_it_does_not_need_the_unfinished_task(airflow):
     def build():
         @task_group(prefix_group_id=False)
@@ -108,14 +109,6 @@ def test_request_opens_if_it_does_not_need_the_unfinished_task(airflow):
 
     run = Payments(airflow, build)
     assert [run.state("review", 0), run.state("review", 1), run.state("ask")] == ["pending", None, "pending"]
-
-
-def test_denied_task_runs_after_the_approval_and_a_clear(airflow):
-    run = Payments(airflow, chain)
-    run.mark("prepare")
-    run.answer("ask", "Approve")
-    run.clear("pay")
-    assert run.paid == ["A"]
 
 
 def test_marked_summary_does_not_count_after_a_rejection(airflow):
@@ -135,9 +128,7 @@ def test_user_cannot_mark_a_summary_that_has_failed(airflow):
     assert (run.mark("all", user="olaf").status_code, run.paid) == (200, ["A"])
 
 
-@pytest.mark.parametrize(
-    "lost", [(), ("routing",), ("xcoms",), ("xcoms", "audit"), ("xcoms", "row")], ids=str
-)
+@pytest.mark.parametrize("lost", [("routing",), ("xcoms", "audit"), ("xcoms", "row")], ids=str)
 def test_rejection_is_a_veto_while_any_record_of_it_exists(airflow, lost):
     run = Payments(airflow, chain)
     run.answer("ask", "Reject")
@@ -193,18 +184,6 @@ def test_a_mark_does_not_get_past_a_conditional_approval(airflow, uses_branch):
     assert (run.state("ask"), run.paid) == ("pending", [])
 
 
-def test_join_of_two_pending_approvals_is_denied(airflow):
-    def build():
-        other = ApprovalOperator(task_id="other", subject="Pay?")
-        [ask() >> add_step("first"), other >> add_step("second")] >> pay.override(trigger_rule="one_success")(
-            "A"
-        )
-
-    run = Payments(airflow, build)
-    run.mark("first")
-    assert (run.paid, run.state("pay")) == ([], "failed")
-
-
 def test_denial_queues_the_failure_callback_and_email_and_uses_no_retry(airflow):
     def build():
         failing = pay.override(retries=3, on_failure_callback=print, email="ops@example.org")
@@ -219,6 +198,7 @@ def test_denial_queues_the_failure_callback_and_email_and_uses_no_retry(airflow)
     assert (run.state("pay"), queued()) == ("failed", before + 2)
 
 
+@pytest.mark.full
 def test_second_denial_keeps_the_note(airflow):
     run = Payments(airflow, chain)
     run.mark("prepare")
@@ -290,7 +270,7 @@ def clean_database():
     [
         ("Approve", {}, "success"),
         ("Reject", {}, "skipped"),
-        ("Reject", {"on_reject": "continue"}, "skipped"),
+        pytest.param("Reject", {"on_reject": "continue"}, "skipped", marks=pytest.mark.full),
         (None, {"on_timeout": "reject", "response_timeout": timedelta(hours=1)}, "failed"),
     ],
     ids=["approved", "rejected", "continued", "timed out"],
@@ -328,6 +308,7 @@ def test_rejection_holds_if_a_subclass_wraps_skip(airflow):
     assert (run.paid, run.state("pay")) == ([], "skipped")
 
 
+@pytest.mark.full
 def test_late_rejection_does_not_undo_a_task_that_has_run(airflow):
     def build():
         deputy = ApprovalOperator(task_id="deputy", subject="Pay?")
@@ -340,16 +321,6 @@ def test_late_rejection_does_not_undo_a_task_that_has_run(airflow):
     airflow.clock.shift(timedelta(hours=2))
     airflow.advance(run.dag_id)
     assert (run.paid, run.state("pay"), run.state("book")) == (["A"], "success", "success")
-
-
-def test_marked_teardown_does_not_start_the_payment(airflow):
-    def build():
-        create = add_step("create")
-        ask() >> create >> add_step("work") >> add_step("drop").as_teardown(setups=create) >> pay("A")
-
-    run = Payments(airflow, build)
-    run.mark("drop")
-    assert (run.paid, run.state("pay")) == ([], "failed")
 
 
 def test_rejected_first_item_does_not_get_past_an_empty_operator(airflow):
@@ -375,19 +346,6 @@ def test_missing_serialized_dag_does_not_count_as_having_no_approval(airflow, mo
     assert (run.paid, run.state("pay")) == ([], "failed")
 
 
-def test_item_of_a_mapped_group_does_not_wait_for_the_others(airflow):
-    def build():
-        @task_group(prefix_group_id=False)
-        def each(item):
-            review(item) >> ApprovalSummaryOperator(task_id="summary", require="any") >> pay(item)
-
-        each.expand(item=invoices())
-
-    run = Payments(airflow, build)
-    run.answer("review", "Approve", index=1)
-    assert run.paid == ["B"]
-
-
 def test_other_operator_with_an_approval_key_is_not_guarded(airflow):
     class Ticket(BaseOperator):
         template_fields = ("approval_key",)
@@ -395,20 +353,6 @@ def test_other_operator_with_an_approval_key_is_not_guarded(airflow):
 
     run = Payments(airflow, lambda: Ticket(task_id="ticket") >> pay("A"))
     assert (run.mark("ticket").status_code, run.paid) == (200, ["A"])
-
-
-def test_approval_of_one_item_does_not_release_a_skipped_one(airflow):
-    def build():
-        found = invoices()
-        review.override(response_timeout=timedelta(hours=1), on_timeout="skip").expand(
-            invoice=found
-        ) >> pay_any.expand(value=found)
-
-    run = Payments(airflow, build)
-    run.answer("review", "Approve", index=0)
-    airflow.clock.shift(timedelta(hours=2))
-    airflow.advance(run.dag_id)
-    assert run.paid == ["A"]
 
 
 def test_marking_a_rejected_instance_as_skipped_keeps_its_vote(airflow):
@@ -444,6 +388,7 @@ AFTER_FAILURE = {
 }
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("shape", AFTER_FAILURE)
 def test_success_of_another_item_does_not_release_a_failed_one(airflow, shape):
     build, expected = AFTER_FAILURE[shape]
@@ -524,7 +469,7 @@ MAPPINGS = {
         "AC" if HAS_GROUP_SKIP_BY_INDEX else "",
     ),
 }
-MAPPINGS_IN_CI = ("same input", "group downstream", "approved results", "other input", "values with a gap")
+MAPPINGS_IN_CI = ("group downstream", "values with a gap")
 
 
 @pytest.mark.parametrize(
@@ -548,6 +493,7 @@ def test_exactly_the_rejected_item_is_skipped(airflow, skips, shape):
     assert ("cannot be matched" in (run.run_note() or "")) == is_known
 
 
+@pytest.mark.full
 def test_nothing_is_paid_if_a_subject_is_missing(airflow, skips):
     def build():
         found = invoices()

@@ -66,12 +66,14 @@ def test_filters_combine_with_the_search_and_with_each_other(airflow):
     assert "300 rows" in page.press("Remove filter: Description is empty").text
 
 
+@pytest.mark.full
 def test_a_column_of_choices_is_filtered_by_choice(airflow):
     page = payments(airflow, 10, edit=["invoices.currency"]).open("ada").filter("Currency", '"CHF"')
     assert numbers(page) == [row["number"] for row in ROWS[:10] if row["currency"] == "CHF"]
     assert "Currency is CHF" in page.text
 
 
+@pytest.mark.full
 def test_a_checkbox_column_is_set_only_by_an_explicit_choice(airflow):
     rows = [{"id": number, "paid": number > 0} for number in range(3)]
     run = Review(airflow, rows, row_key="id", edit=["paid"])
@@ -99,6 +101,7 @@ def test_filters_are_data(airflow):
     assert numbers(run.open("ada").filter("Id", "2", "below"), "Id") == list("01")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("column", "arguments", "message"),
     [
@@ -140,6 +143,7 @@ def test_a_date_is_searched_as_the_page_prints_it(airflow):
     assert found == [row["number"] for row in ROSSI if row["due"].day == 29] != []
 
 
+@pytest.mark.full
 def test_an_instant_has_the_date_of_the_users_time_zone(airflow):
     rows = [{"id": hour, "at": datetime(2027, 1, 4, hour, tzinfo=timezone.utc)} for hour in (1, 23)]
     run = Review(airflow, rows, row_key="id")
@@ -148,6 +152,7 @@ def test_an_instant_has_the_date_of_the_users_time_zone(airflow):
     assert numbers(in_language(run, "en", **zone).enter("q", "Jan 4, 2027").press("Search"), "Id") == ["1"]
 
 
+@pytest.mark.full
 def test_sorting_ignores_accents(airflow):
     rows = [{"name": name} for name in ("Zoller", "Ärzte", "Østby", "berg", "Paul")]
     page = Review(airflow, rows, row_key="name").open("ada").press("Name")
@@ -219,6 +224,7 @@ def test_a_supplier_is_excluded_and_a_due_date_is_moved(airflow):
     assert {one["reason"] for one in run.xcom("excluded")} == {"Disputed"}
 
 
+@pytest.mark.full
 def test_a_later_approver_sees_one_line_and_the_requested_sums(airflow):
     run = payments(airflow, 300, required_approvals=2)
     run.approve("ada", excluded_rows={row["number"]: "In dispute" for row in ROSSI})
@@ -228,6 +234,7 @@ def test_a_later_approver_sees_one_line_and_the_requested_sums(airflow):
     assert list(summary.table()[0].values()) == ["Amount, CHF", total(ROWS, "CHF"), total(kept, "CHF")]
 
 
+@pytest.mark.full
 def test_the_author_names_the_sums(airflow):
     run = payments(airflow, 300, sum_columns=["invoices.vat"], sum_by="invoices.supplier")
     page = (
@@ -242,6 +249,7 @@ def test_the_author_names_the_sums(airflow):
         assert "so without your corrections here: Vat" in text
 
 
+@pytest.mark.full
 def test_several_keys_nested_cells_and_hidden_columns(airflow):
     rows = [
         {"site": site, "line": line, "tags": tags, "password": "hunter2", "amount": Decimal("1.50")}
@@ -293,6 +301,7 @@ def test_an_action_applies_to_the_rows_that_were_counted(airflow):
     assert numbers(page.press("Excluded")) == counted
 
 
+@pytest.mark.full
 def test_undo_brings_back_what_an_action_has_replaced(airflow):
     run = payments(airflow, 4, required_approvals=2)
     run.approve("bob", excluded_rows={"INV-4102": "Paid"})
@@ -307,6 +316,7 @@ def test_undo_brings_back_what_an_action_has_replaced(airflow):
     assert "2 changes" not in page.press("Back").press("Discard all").text
 
 
+@pytest.mark.full
 def test_an_invalid_action_names_the_column_and_keeps_the_draft(airflow):
     page = payments(airflow, 3).open("ada").enter("INV-4100, Due", "2027-03-01")
     for control, value, button, message in (
@@ -358,6 +368,7 @@ def test_an_action_that_is_too_large_says_how_many_rows_fit(airflow, control, bu
     assert len({**run.xcom("diff"), **{one["key"]: 1 for one in run.xcom("excluded")}}) == fitting + 1
 
 
+@pytest.mark.full
 def test_with_before_the_sums_are_those_of_the_released_rows(airflow):
     """An excluded change keeps the old amount."""
     old = [{"id": key, "amount": Decimal(amount)} for key, amount in (("a", "1.00"), ("b", "20.00"))]
@@ -372,6 +383,7 @@ def test_with_before_the_sums_are_those_of_the_released_rows(airflow):
     assert run.paid == [old]
 
 
+@pytest.mark.full
 def test_the_summary_warns_about_a_typo_in_numeric_text(airflow):
     rows = [{"id": f"r{n}", "kwh": f"{n}.7", "day": f"0{n + 1}.02.2027", "note": "a"} for n in range(3)]
     run = Review(airflow, rows, row_key="id", edit=True)
@@ -394,6 +406,7 @@ def test_an_answer_without_the_summarys_field_gets_the_summary(airflow):
     assert ("Confirm the approval" in response.text, run.state("review")) == (True, "pending")
 
 
+@pytest.mark.full
 def test_utf_16_text_is_previewed(airflow):
     run = Review(airflow, 1, attachments={"bank.csv": "Müller;12,50\r\n".encode("utf-16")})
     assert "Müller;12,50" in run.open("ada").text
@@ -439,6 +452,7 @@ def test_a_draft_belongs_to_one_user_and_one_request(airflow):
     assert ("INV-4100, amount: “1.00”" in page.text, page.saved["cells"]) == (True, {})
 
 
+@pytest.mark.full
 def test_changes_to_a_list_without_a_key_are_restored(airflow):
     run = Review(airflow, invoices.build_payment_run(3), PaymentRun, edit=True)
     page = run.open("ada").enter("Invoices, row 1, Amount", "5.00").enter("Remove Invoices, row 2", True)

@@ -30,6 +30,7 @@ EVIL = "</textarea><script>alert(1)</script>\"'=1+1"
 PNG = b"\x89PNG\r\n\x1a\n" + bytes(40)
 
 
+@pytest.mark.full
 def test_a_draft_survives_paging_sorting_and_searching(airflow):
     """Nothing counts before the summary's button, and an invalid cell on another page is found."""
     run = payments(airflow)
@@ -58,6 +59,7 @@ def test_a_draft_survives_paging_sorting_and_searching(airflow):
     assert [(row["Number"], row["Review note"]) for row in closed] == [("INV-4106", "Paid in December")]
 
 
+@pytest.mark.full
 def test_concurrent_corrections_of_a_table_are_kept(airflow):
     """A conflicting edit is listed next to the other approver's, and the summary must be confirmed again."""
     run = payments(airflow, 10, required_approvals=2)
@@ -76,6 +78,7 @@ def test_concurrent_corrections_of_a_table_are_kept(airflow):
     assert [one.amount for one in released(run).values()][:3] == [1, 2, 4]
 
 
+@pytest.mark.full
 def test_an_approver_who_is_asked_again_sees_the_new_changes_first(airflow):
     """An edit of a row that was excluded in the meantime is not presented as the user's exclusion."""
     run = payments(airflow, 10, required_approvals=2)
@@ -90,6 +93,7 @@ def test_an_approver_who_is_asked_again_sees_the_new_changes_first(airflow):
         assert shown.index("(bob) changed INV-4109") < shown.index("You changed Amount to 1.00")
 
 
+@pytest.mark.full
 def test_the_summary_names_reverted_changes_and_fixed_totals(airflow):
     """An API client that sends only its own exclusion includes the earlier one again."""
     result = {"total": Decimal("60.00"), "reference": "January", "invoices": invoices.build_rows(3)}
@@ -101,6 +105,7 @@ def test_the_summary_names_reverted_changes_and_fixed_totals(airflow):
     assert "whatever you change in the rows: Total." in summary
 
 
+@pytest.mark.full
 def test_a_list_that_no_answer_can_hold_is_approved_as_it_is(airflow):
     """It is a numbered table, and its other fields stay editable."""
     result = {"reference": "January", "invoices": invoices.build_rows(500)}
@@ -111,6 +116,7 @@ def test_a_list_that_no_answer_can_hold_is_approved_as_it_is(airflow):
     assert run.paid == [result | {"reference": "Q1"}]
 
 
+@pytest.mark.full
 def test_a_new_row_can_leave_an_empty_column_empty(airflow):
     """Nothing tells the type of such a column."""
     run = Review(airflow, [{"name": "a", "paid": None}], edit=True)
@@ -133,6 +139,7 @@ def test_an_input_says_what_it_conceals(airflow, row_key):
     assert "Name Remark At Id" in run.open("ada").text
 
 
+@pytest.mark.full
 def test_a_correction_follows_its_row_without_a_key(airflow):
     """Without ``row_key``, an edit follows its row when another approver removes an earlier one."""
     run = Review(airflow, invoices.build_payment_run(60), PaymentRun, edit=True, required_approvals=2)
@@ -157,6 +164,7 @@ def test_a_correction_follows_its_row_without_a_key(airflow):
     assert len(paid) == 58
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("edit", [False, True])
 def test_rows_without_a_key_take_one_line_each(airflow, edit):
     """250 rows without ``row_key`` have one numbered line each, after the totals."""
@@ -263,6 +271,8 @@ def large_xcoms(airflow):
     set_buffer("DEFAULT")
 
 
+@pytest.mark.full
+@pytest.mark.sql
 @pytest.mark.skipif(os.environ.get("HANDOFF_DATABASE") != "mysql", reason="MySQL cannot sort large values")
 def test_rows_that_airflow_cannot_read_back_fail_before_anyone_is_asked(airflow):
     """The task would otherwise fail after the first vote."""

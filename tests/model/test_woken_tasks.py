@@ -19,6 +19,7 @@ from tests.model.delayed_answers import (
 )
 from tests.model.run import CHANNELS, Forms, Run
 from tests.model.scenarios import APPROVAL, CALLBACK, QUORUM, SCENARIOS, TIMEOUT
+from tests.tiers import mark_full
 
 from airflow_handoff._store.answers import can_resume_with_event, is_sqlite
 from airflow_handoff.decorators import ask
@@ -387,7 +388,7 @@ def test_correction_stays_visible_during_every_call_of_the_task(airflow):
     assert {("1 of 2" in page, 'value="4"' in page) for page in pages} == {(True, True)}
 
 
-@pytest.mark.parametrize("channel", ["airflow", "rest"])
+@pytest.mark.parametrize("channel", ["airflow", *mark_full("rest")])
 @pytest.mark.parametrize(("has_seen_correction", "status"), [(True, 200), (False, 409)])
 def test_vote_counts_as_soon_as_airflow_shows_the_correction(airflow, channel, has_seen_correction, status):
     """The task reopens its row before it stores its state."""

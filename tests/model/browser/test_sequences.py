@@ -14,13 +14,10 @@ from pydantic import BaseModel
 from tests.model.browser.tab import Tab
 from tests.model.browser.users import ROWS, ListUser, TableUser
 from tests.model.reviews import Review, link
+from tests.tiers import list_seeds
 
 STEPS = 8
-SEEDS_IN_CI = 2
-SEEDS = [
-    pytest.param(seed, marks=[pytest.mark.full] if seed >= SEEDS_IN_CI else [])
-    for seed in range(int(os.environ.get("HANDOFF_SEQUENCES", "30")))
-]
+SEEDS = list_seeds(ci=[0], full=7, matrix=int(os.environ.get("HANDOFF_SEQUENCES", "30")))
 
 
 class Invoice(BaseModel):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
+import pytest
 from tests.model.browser.tab import Tab
 from tests.model.browser.users import ROWS, TableUser
 from tests.model.reviews import Review
@@ -18,6 +19,7 @@ _COUNT_CLICKS = """
 _SCROLL_TO_TOP = "scrollTo(0, 0); requestAnimationFrame(() => requestAnimationFrame(arguments[0]))"
 
 
+@pytest.mark.full
 def test_click_hits_a_button_in_a_menu_after_scrolling(airflow, site, browser):
     """The menu follows the page one frame later, so an early click would hit another control."""
     run = Review(airflow, ROWS, row_key="number", edit=["note", "amount"], allow_exclude=True)

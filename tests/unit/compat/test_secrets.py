@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from airflow_handoff.compat.secrets import read_link_keys
+
 BACKEND = """
 from airflow.secrets import BaseSecretsBackend
 
@@ -23,10 +25,8 @@ READ = "from airflow_handoff.compat.secrets import read_link_keys; print(read_li
 @pytest.mark.parametrize(
     ("option", "expected"),
     [
-        ({"SECRET_KEY": "written"}, "written"),
-        pytest.param({"SECRET_KEY_CMD": "printf from-a-command"}, "from-a-command", marks=pytest.mark.slow),
-        pytest.param({"SECRET_KEY_SECRET": "handoff/links"}, "from-the-backend", marks=pytest.mark.slow),
-        pytest.param({}, "", marks=pytest.mark.slow),
+        pytest.param({"SECRET_KEY_CMD": "printf from-a-command"}, "from-a-command", marks=pytest.mark.full),
+        ({"SECRET_KEY_SECRET": "handoff/links"}, "from-the-backend"),
     ],
 )
 @pytest.mark.slow
@@ -44,4 +44,12 @@ def test_secret_key_sources(tmp_path: Path, option: dict[str, str], expected: st
     done = subprocess.run(
         [sys.executable, "-c", READ], env=environment, capture_output=True, text=True, check=False
     )
-    assert done.stdout.splitlines()[-1:] == ([expected] if expected else [""]), done.stderr
+    assert done.stdout.splitlines()[-1:] == [expected], done.stderr
+
+
+def test_plain_secret_key(monkeypatch: pytest.MonkeyPatch) -> None:
+    """There is no default."""
+    monkeypatch.delenv("AIRFLOW__HANDOFF__SECRET_KEY", raising=False)
+    assert read_link_keys() == ""
+    monkeypatch.setenv("AIRFLOW__HANDOFF__SECRET_KEY", "written")
+    assert read_link_keys() == "written"

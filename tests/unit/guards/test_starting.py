@@ -127,6 +127,14 @@ CASES = {
             ({"ask": "?", "deputy": "n"}, "f"),
         ],
     ),
+    "join of two approvals": (
+        lambda: [ask() >> step("a"), ask("deputy") >> step("b")] >> step("pay", "one_success"),
+        [({"ask": "?", "deputy": "?"}, "f"), ({"ask": "y", "deputy": "?"}, "y")],
+    ),
+    "other input, after a failure": (
+        lambda: ask_each(ABC) >> each("pay", "all_done_min_one_success", x=step("regions")),
+        [("yfy", "ff")],
+    ),
     "either approval": (lambda: deputy("pay", "book"), [({"ask": "y", "deputy": "n"}, "s")]),
     "teardown": (lambda: ask() >> step("pay").as_teardown(), [("?", "y"), ("n", "y")]),
     "after a teardown": (with_teardown, [("?", "f"), ("n", "s"), ("y", "y")]),
