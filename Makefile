@@ -18,8 +18,8 @@ POSTGRESQL = HANDOFF_DATABASE=$${HANDOFF_DATABASE:-postgresql}
 # Run two targets at a time. GNU Make 4 prints the output of each when it finishes.
 PARALLEL := --no-print-directory --keep-going -j2 $(if $(filter output-sync,$(.FEATURES)),--output-sync=target)
 
-help: ## List the targets
-	@sed -nE 's/^([a-z-]+):.*## /\1	/p' Makefile | expand -t 18
+help:
+	@awk -F ':.*## ' '/^# -- / { print "\n" substr($$0, 6) } /^[a-z-]+:.*## / { printf "  %-20s%s\n", $$1, $$2 }' Makefile
 
 # -- Environments
 
@@ -58,7 +58,7 @@ clean: ## Remove environments, caches and build results
 
 .PHONY: help venv environments constraints tools executors install-mysql clean
 
-# -- Tier 1: tests without the markers slow and full
+# -- Quick checks
 
 QUICK := -m "not slow and not full"
 WORKERS := -n auto --maxprocesses 4 --dist loadgroup
@@ -85,14 +85,15 @@ smoke: $(TEST_ENV) ## Run one approval on a real Airflow
 
 .PHONY: demo test demo-test unit smoke
 
-# -- Tier 2: what CI adds
+# -- What CI adds
 
 SLOW := -m "slow and not full"
 COMPAT := $(OLDER:%=compat-%)
 
 # The longest jobs come first.
 test-system: $(VERSION_ENVS) $(FAB_ENV) .venv-$(OLDEST)-fab/ready ## Run what CI adds to make test
-	@$(MAKE) $(PARALLEL) model system slow-unit inprocess oldest $(COMPAT) types lint fab
+	@$(MAKE) $(PARALLEL) model-regressions slow-unit system inprocess differential model-generated \
+		oldest $(COMPAT) types lint fab
 
 lint: $(DEV_ENV) ## Check style, imports, capability manifests and generated files
 	@$(BIN)/prek run --all-files --quiet
@@ -112,8 +113,11 @@ inprocess: $(DEV_ENV) ## Run the in-process Dag tests
 
 compat: $(COMPAT) ## Run the unit tests of version differences on older Airflow versions
 
+# Importing all other test files would take as long as running these.
+COMPAT_TESTS = $(sort $(wildcard tests/unit/compat/test_*.py tests/unit/operators/test_standard_*.py) \
+	$(shell grep -rl --include='test_*.py' mark.compat tests/unit))
 $(COMPAT): compat-%: .venv-%/ready
-	@.venv-$*/bin/python $(PYTEST) -m "compat and not full" tests/unit
+	@.venv-$*/bin/python $(PYTEST) -m "compat and not full" $(COMPAT_TESTS)
 
 oldest: .venv-$(OLDEST)-fab/ready ## Run the journey through the main features on the oldest Airflow
 	@$(POSTGRESQL) .venv-$(OLDEST)-fab/bin/python $(PYTEST) -m "compat and not full" tests/model
@@ -122,14 +126,30 @@ fab: $(FAB_ENV) ## Test roles and accounts with the FAB auth manager
 	@$(FAB_BIN)/python $(PYTEST) tests/unit/fab
 
 model: $(FAB_ENV) ## Run the short model-based tests and their regression tests on PostgreSQL
+ifeq ($(ARGS),)
+	@$(MAKE) $(PARALLEL) model-regressions model-generated
+else # A selection may match nothing in one of the parts.
 	@$(POSTGRESQL) $(FAB_BIN)/python $(PYTEST) $(SLOW) tests/model
+endif
+
+GENERATED_TESTS := $(wildcard tests/model/test_*generated*.py) tests/model/test_reference.py tests/model/browser
+
+model-generated: $(FAB_ENV)
+	@$(POSTGRESQL) $(FAB_BIN)/python $(PYTEST) $(SLOW) $(GENERATED_TESTS)
+
+model-regressions: $(FAB_ENV)
+	@$(POSTGRESQL) $(FAB_BIN)/python $(PYTEST) $(SLOW) $(GENERATED_TESTS:%=--ignore=%) tests/model
+
+differential: $(DEV_ENV) ## Compare a real Airflow with and without Handoff
+	@$(BIN)/python $(PYTEST) $(SLOW) tests/system/test_differential.py
 
 system: $(VERSION_ENVS) ## Run one journey for each promise and each SDK on a real Airflow
-	@$(POSTGRESQL) $(BIN)/python $(PYTEST) $(SLOW) tests/system
+	@$(POSTGRESQL) $(BIN)/python $(PYTEST) $(SLOW) --ignore tests/system/test_differential.py tests/system
 
-.PHONY: test-system lint types slow slow-unit inprocess compat $(COMPAT) oldest fab model system
+.PHONY: test-system lint types slow slow-unit inprocess compat $(COMPAT) oldest fab model model-generated \
+	model-regressions differential system
 
-# -- Tier 3: everything
+# -- Before a release
 
 FULL_UNIT := $(VERSIONS:%=full-unit-%)
 FULL_INPROCESS := $(VERSIONS:%=full-inprocess-%)
@@ -139,18 +159,53 @@ FULL_POSTGRESQL := $(VERSIONS:%=full-postgresql-%)
 FULL_SYSTEM := $(FULL_POSTGRESQL) full-sqlite full-celery
 FULL_DEPLOYMENTS := full-deployments full-executors full-upgrades
 
-PARTS := $(FULL_SYSTEM) $(FULL_DEPLOYMENTS) $(FULL_UNIT) $(FULL_INPROCESS) $(FULL_FAB) $(FULL_MODEL) \
-	mysql managed browsers newcomer types lint
-RECORDED_PARTS := $(PARTS:%=part-%)
+OLDER_PARTS := $(OLDER:%=older-%)
 
-test-full: $(ALL_ENVS) ## Run all tests on all versions, databases and executors
-	@$(MAKE) $(PARALLEL) $(RECORDED_PARTS); $(MAKE) --no-print-directory test-summary
+COMMON_PARTS := full-executors full-upgrades managed browsers newcomer $(FULL_FAB) types lint
+PARTS := full-model-$(NEWEST) newest-deployments full-unit-$(NEWEST) full-postgresql-$(NEWEST) $(OLDER_PARTS) \
+	other-databases celery full-inprocess-$(NEWEST) $(COMMON_PARTS)
+MATRIX_PARTS := $(FULL_MODEL) mysql full-deployments $(FULL_SYSTEM) $(FULL_UNIT) $(FULL_INPROCESS) $(COMMON_PARTS)
+RECORDED_PARTS := $(addprefix part-,$(sort $(PARTS) $(MATRIX_PARTS)))
+
+test-full: $(ALL_ENVS) ## Run every test once, and what differs on other versions, databases and executors
+	@$(MAKE) $(PARALLEL) $(PARTS:%=part-%); $(MAKE) --no-print-directory test-summary
 
 $(RECORDED_PARTS): part-%:
 	@"$(PYTHON)" scripts/record_parts.py run $*
 
 test-summary: ## List the latest result and commit of each part of test-full (make part-NAME runs one)
 	@"$(PYTHON)" scripts/record_parts.py summary $(PARTS)
+
+VERSIONED := -m "compat or (versioned and not full)"
+JOURNEYS := -m "shared and (journey or compat)"
+
+older: $(OLDER_PARTS) ## Test the differences and the journeys on each older Airflow version
+$(OLDER_PARTS): older-%: $(VERSION_ENVS) .venv-%-fab/ready
+	@.venv-$*/bin/python $(PYTEST) $(VERSIONED) tests/unit
+	@.venv-$*/bin/python $(PYTEST) $(VERSIONED) tests/inprocess
+	@$(POSTGRESQL) .venv-$*-fab/bin/python $(PYTEST) $(VERSIONED) tests/model --ignore tests/model/browser
+	@$(POSTGRESQL) HANDOFF_VERSIONS=$* $(BIN)/python $(PYTEST) $(JOURNEYS) tests/system
+
+# On SQLite, the oldest Airflow resumes tasks through the triggerer.
+other-databases: $(VERSION_ENVS) $(FAB_ENV) install-mysql ## Test the differences and the journeys on SQLite and MySQL
+	@HANDOFF_DATABASE=mysql $(FAB_BIN)/python $(PYTEST) -m "sql or compat" tests/model
+	@HANDOFF_DATABASE=sqlite $(FAB_BIN)/python $(PYTEST) -m "sql or compat" tests/model
+	@HANDOFF_DATABASE=sqlite $(BIN)/python $(PYTEST) -m "shared and slow" tests/system
+
+celery: $(DEV_ENV) ## Run the journeys with CeleryExecutor
+	@HANDOFF_DATABASE=postgresql HANDOFF_EXECUTOR=CeleryExecutor HANDOFF_VERSIONS=$(NEWEST) \
+		$(BIN)/python $(PYTEST) $(JOURNEYS) tests/system
+
+newest-deployments: $(ALL_ENVS) executors install-mysql
+	@$(BIN)/python $(PYTEST) -m "not shared and not older" $(SEPARATE_TESTS:%=--ignore=%) tests/system
+
+.PHONY: older $(OLDER_PARTS) other-databases celery newest-deployments
+
+# -- The weekly matrix and its parts
+
+test-matrix: export HANDOFF_ALL_SEEDS = 1
+test-matrix: $(ALL_ENVS) ## Run all tests and seeds on all versions, databases and executors
+	@$(MAKE) $(PARALLEL) $(MATRIX_PARTS:%=part-%); "$(PYTHON)" scripts/record_parts.py summary $(MATRIX_PARTS)
 
 full-unit: $(FULL_UNIT) $(FULL_INPROCESS) $(FULL_FAB) ## Run all unit and in-process tests on all versions
 
@@ -181,7 +236,8 @@ browsers: $(FAB_ENV) ## Run the generated test of the pages in Chromium, WebKit 
 full-system: $(FULL_SYSTEM) ## Run the system tests on each database and executor
 
 # These targets run in parallel, and must not rebuild the programs that another is running.
-$(FULL_SYSTEM) $(FULL_DEPLOYMENTS): export HANDOFF_BUILD_FOLDER = languages-$@
+$(FULL_SYSTEM) $(FULL_DEPLOYMENTS) $(OLDER_PARTS) other-databases celery newest-deployments: \
+	export HANDOFF_BUILD_FOLDER = languages-$@
 
 full-postgresql: $(FULL_POSTGRESQL)
 $(FULL_POSTGRESQL): full-postgresql-%: .venv-%/ready $(DEV_ENV)
@@ -219,7 +275,7 @@ managed: $(DEV_ENV) .venv-3.3.1-fab/ready ## Test a configuration like Amazon MW
 newcomer: ## Run make demo and make test in an archive, as an ordinary user, on the newest Python
 	@"$(PYTHON)" scripts/newcomer.py
 
-.PHONY: test-full $(RECORDED_PARTS) test-summary full-unit $(FULL_UNIT) $(FULL_INPROCESS) $(FULL_FAB) full-model $(FULL_MODEL) full-system \
+.PHONY: test-full test-matrix $(RECORDED_PARTS) test-summary full-unit $(FULL_UNIT) $(FULL_INPROCESS) $(FULL_FAB) full-model $(FULL_MODEL) full-system \
 	full-postgresql $(FULL_SYSTEM) $(FULL_DEPLOYMENTS) mysql managed browsers newcomer
 
 # -- Other checks

@@ -9,7 +9,7 @@ permissions:
   contents: read
 
 jobs:
-  test-full:
+  test-matrix:
     name: make ${{ matrix.target }}
     runs-on: ubuntu-latest
     # scripts/install-tools.sh uses the names of Debian's packages.
@@ -20,7 +20,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # The parts of make test-full.
+        # The parts of make test-matrix.
         target:
           - full-postgresql-3.1
           - full-postgresql-3.2
@@ -41,6 +41,7 @@ jobs:
           - browsers
           - newcomer
     env:
+      HANDOFF_ALL_SEEDS: 1
       TARGET: ${{ matrix.target }}
       # The workspace belongs to the runner's user.
       GIT_CONFIG_COUNT: 1

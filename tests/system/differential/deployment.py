@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import shutil
+from collections.abc import Sequence
 from pathlib import Path
 
 from dev.stack import Stack
 
+DAGS_FOLDER = Path(__file__).parent / "dags"
 #: The settings of ``Stack`` that isolate a deployment, or keep it working on a busy machine.
 _KEPT = (
     "API__BASE_URL",
@@ -15,6 +17,7 @@ _KEPT = (
     "CORE__DAGBAG_IMPORT_TIMEOUT",
     "CORE__DAGS_FOLDER",
     "CORE__FERNET_KEY",
+    "CORE__MIGHT_CONTAIN_DAG_CALLABLE",
     "CORE__SIMPLE_AUTH_MANAGER_PASSWORDS_FILE",
     "CORE__SIMPLE_AUTH_MANAGER_USERS",
     "DAG_PROCESSOR__DAG_FILE_PROCESSOR_TIMEOUT",
@@ -27,8 +30,8 @@ _KEPT = (
 class DefaultAirflow(Stack):
     """A running Airflow that loads the example Dags. They stay paused, because some contact other hosts."""
 
-    def __init__(self, version: str, venv: Path) -> None:
-        super().__init__(version, Path(__file__).parent / "dags")
+    def __init__(self, version: str, venv: Path, dag_files: Sequence[str] = ()) -> None:
+        super().__init__(version, DAGS_FOLDER, dag_files=dag_files)
         self.venv = venv
 
     def _build_environment(self) -> dict[str, str]:
