@@ -166,6 +166,9 @@ HONEST = {
     "branch on the answer": lambda: add_question() >> task.branch(task_id="route")(lambda: "pay")() >> pay(),
     "deliberately automatic": lambda: ask(approve_if=True) >> pay(),
     "unrelated default": lambda: ask(default_args={"conn_id": "erp", "retries": 2}),
+    "options of another operator": lambda: task.hitl(task_id="ask", default_args={"options": {"ssl": True}})(
+        lambda value: None
+    ).expand(value=[1]),
     "LDAP name": lambda: ask(assigned_users="cn=ada,ou=finance"),
     "computed arguments": lambda: (
         ApprovalOperator.partial(task_id="ask").expand_kwargs(step("items")) >> pay()

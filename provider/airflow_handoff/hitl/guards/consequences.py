@@ -153,8 +153,8 @@ class OpenRequest:
             if name not in relevant_ids or name in self._states:
                 continue
             result = self._apply_trigger_rule(task, self._states)
-            if self.node.is_mapped and name in self._downstream_ids and not task.has_same_groups(self.node):
-                result = PENDING if task.trigger_rule not in trigger_rules.START_EARLY else ANY_STATE
+            if self.node.is_mapped and name in self._downstream_ids:
+                result = self._wait_for_item(task, result)
             if name in self._downstream_ids:
                 self._results[name] = result
             self._states[name] = _list_end_states(task, result)
@@ -164,6 +164,15 @@ class OpenRequest:
                 self._waiting.append(task)
             for target_id in _list_skippable_tasks(self.graph, task):
                 self._skippers.setdefault(target_id, []).append(name)
+
+    def _wait_for_item(self, task: Node, result: States) -> States:
+        """Return what happens to a task after a mapped request while one item is waiting."""
+        if not task.has_same_groups(self.node):
+            return ANY_STATE if task.trigger_rule in trigger_rules.START_EARLY else PENDING
+        other_parents = task.parents - task.producers - self._downstream_ids - {self.node.task_id}
+        if task.trigger_rule == "one_success" and task.parents & task.producers and not other_parents:
+            return ANY_STATE  # It starts once the items are listed, and the start check may then stop it.
+        return result
 
     def _apply_trigger_rule(self, task: Node, states: Mapping[str, States]) -> States:
         """Return what the scheduler may do with a task. ``success`` means that it starts."""

@@ -111,6 +111,8 @@ def _check_mapped_arguments(request: RequestTask, task: MappedOperator) -> Probl
         yield task, f"{task.task_id} will fail, because it has no argument {name!r}{suggestion or '.'}"
     operator_args = {name: value for name, value in request.arguments.items() if value is not None}
     operator_args.pop("policy", None)  # Its fields are among the arguments.
+    if "options" not in task.partial_kwargs:  # In default_args, they may be meant for other operators.
+        operator_args.pop("options", None)
     try:
         request.operator_class._check_arguments(request.operator_class._add_default_arguments(operator_args))
         if request.decorator_name == "@task.approval":
