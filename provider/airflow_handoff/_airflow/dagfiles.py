@@ -46,11 +46,6 @@ def remember_dags_folders() -> None:
 
 def import_dags(paths: Iterable[Path]) -> tuple[list[DAG], list[ImportFailure]]:
     """Import files, and the files of folders that ``.airflowignore`` and Airflow's safe mode leave."""
-    try:
-        from airflow.dag_processing.dagbag import DagBag
-    except ImportError:  # Airflow 3.1
-        from airflow.models.dagbag import DagBag  # type: ignore[no-redef]
-    has_examples = "include_examples" in inspect.signature(DagBag.collect_dags).parameters
     remember_dags_folders()
     bags: dict[Path, Any] = {}
     with _keep_tracebacks():
@@ -58,9 +53,10 @@ def import_dags(paths: Iterable[Path]) -> tuple[list[DAG], list[ImportFailure]]:
             folders = _list_import_folders(path)
             _add_to_import_path(folders)
             if folders[0] not in bags:
-                bags[folders[0]] = DagBag(dag_folder=folders[0], collect_dags=False)
+                bags[folders[0]] = _create_bag(folders[0])
             bag = bags[folders[0]]
             if path.is_dir():
+                has_examples = "include_examples" in inspect.signature(bag.collect_dags).parameters
                 bag.collect_dags(path, **{"include_examples": False} if has_examples else {})
             else:
                 bag.process_file(str(path), safe_mode=False)
@@ -68,9 +64,37 @@ def import_dags(paths: Iterable[Path]) -> tuple[list[DAG], list[ImportFailure]]:
     failures = [
         _parse_import_error(folder, folder / name, str(error))
         for folder, bag in bags.items()
-        for name, error in sorted(bag.import_errors.items())
+        for name, last_error in sorted(bag.import_errors.items())
+        for error in sorted(bag.dag_errors.get(name, [last_error]))
     ]
     return [dags[key] for key in sorted(dags)], failures
+
+
+def _create_bag(folder: Path) -> Any:
+    """Return an empty ``DagBag`` that also keeps the error of each invalid Dag, not only one per file."""
+    from airflow.exceptions import AirflowClusterPolicySkipDag
+
+    try:
+        from airflow.dag_processing.dagbag import DagBag
+    except ImportError:  # Airflow 3.1
+        from airflow.models.dagbag import DagBag  # type: ignore[no-redef]
+
+    class RecordingDagBag(DagBag):
+        def __init__(self) -> None:
+            super().__init__(dag_folder=folder, collect_dags=False)
+            self.dag_errors: dict[str, list[str]] = {}
+
+        def bag_dag(self, dag: DAG) -> None:
+            try:
+                super().bag_dag(dag)
+            except AirflowClusterPolicySkipDag:
+                raise
+            except Exception as error:
+                message = f"Dag {dag.dag_id}: {type(error).__name__}: {error}"
+                self.dag_errors.setdefault(dag.fileloc, []).append(message)
+                raise
+
+    return RecordingDagBag()
 
 
 def _list_import_folders(path: Path) -> list[Path]:

@@ -92,6 +92,10 @@ def _describe_quorum(required: object, users: object) -> str:
         return "any user" if count == 1 else f"any {count} users"
     if count is None:
         return f"{_describe_users(users)}; how many {_UNKNOWN}"
+    if count == 1 and arguments.is_literal(users):
+        references = assignees.parse_references(users)
+        if len(references) == 1 and not isinstance(references[0], assignees.AssigneeReference):
+            return _describe_users(users)
     return f"{count} of {_describe_users(users)}"
 
 
@@ -174,8 +178,24 @@ def _list_notes(prediction: Prediction) -> Iterator[str]:
             yield "Its function runs before the question, whatever the answer."
     if prediction.early_tasks:
         yield f"It does not hold back {_list_names(prediction.early_tasks)}."
+    yield from _list_assumptions(prediction)
+
+
+def _list_assumptions(prediction: Prediction) -> Iterator[str]:
+    request = prediction.request
     if prediction.node.is_mapped:
-        yield "It asks for each item, and the lines above are about one item."
+        yield "The lines above are about one item. A task that all items share also depends on the others."
+    nodes = prediction.graph.nodes
+    parent_ids = {name for child in prediction.node.children for name in nodes[child].parents}
+    parallel_ids = sorted(
+        name
+        for name in parent_ids - {request.task_id} - prediction.graph.upstream_deciders[request.task_id]
+        if nodes[name].kind == "decision"
+    )
+    if parallel_ids:
+        yield f"What runs also depends on the answer to {_list_names(parallel_ids)}."
+    if request.kind == "branch" and request.arguments.get("multiple") is True:
+        yield "Several options can be chosen together. Each line is about choosing only that one."
     if callable(request.arguments.get("revise")):
         yield "Until the last round, a rejection asks again with a revised question."
     if request.has_custom_routing:

@@ -47,7 +47,7 @@ def check(tmp_path, monkeypatch):
 @pytest.mark.compat
 def test_the_output_is_that_of_the_guide(check):
     result = check("dags")
-    assert re.sub(" Use approve_if .*", " ...", result.stdout) == read_block("text")
+    assert re.sub(" Keep its default .*", " ...", result.stdout) == read_block("text")
     assert result.exit_code == 1
 
 
@@ -82,6 +82,13 @@ def test_an_import_error_does_not_hide_the_other_files(check):
     assert [finding["task_id"] for finding in report["findings"]] == ["pay"]
 
 
+@pytest.mark.compat
+def test_each_invalid_dag_of_a_file_is_named(check):
+    source = read_block("python").replace("required_approvals=2", "distinct_from='typo'")
+    Path("dags/payments.py").write_text(source + source.replace("payments", "refunds"))
+    assert re.findall(r"error: Dag (\w+): .*'typo'", check("dags").output) == ["payments", "refunds"]
+
+
 @pytest.mark.full
 def test_cluster_policies_apply_and_no_database_is_created(check, tmp_path):
     Path("config").mkdir()
@@ -114,6 +121,9 @@ def add_threshold():
 
 
 EXPLANATIONS = [
+    (lambda: ask(assigned_users="ada"), "guards.ask: ada Approve"),
+    (lambda: [ask(), ask("cfo")] >> step("pay"), "also depends on the answer to cfo"),
+    (lambda: each("pay", x=ask_each(["A"], response_timeout=[60]).output), "Reject stops pay"),
     (add_threshold, "Reject skips prepare, pay"),
     (add_threshold, "assumes that choose picks only the path to ask"),
     (lambda: ask() >> ask("cfo") >> step("pay"), "Approve runs cfo; depends on the run: pay"),

@@ -11,7 +11,13 @@ from tests.unit.guards.dags import ONE, ask, ask_each, each, parsed, step
 
 from airflow_handoff.findings import ignore_findings
 from airflow_handoff.notifications.smtp import RequestMail
-from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalSummaryOperator, Group, HITLOperator
+from airflow_handoff.operators.hitl import (
+    ApprovalOperator,
+    ApprovalSummaryOperator,
+    Group,
+    HITLOperator,
+    set_argument,
+)
 from airflow_handoff.operators.lint.dag import CheckedDag
 from airflow_handoff.operators.lint.table import CHECKS, check_dag
 
@@ -142,6 +148,18 @@ MISTAKES = [
     (
         "invalid-argument",
         lambda fixed: build_review(allow_exclude=True, row_key="id" if fixed else None).expand(value=[1]),
+    ),
+    (
+        "invalid-condition",
+        lambda fixed: build_review(approve_if=(lambda context, result: 0) if fixed else lambda result: 0)(),
+    ),
+    (
+        "invalid-argument",
+        lambda fixed: set_argument(ask(assigned_users="ada"), "required_approvals", 1 if fixed else 2),
+    ),
+    (
+        "invalid-argument",
+        lambda fixed: set_argument(ask_each(["A"]), "on_reject", "fail" if fixed else "stop"),
     ),
     ("never-superseded", lambda fixed: add_superseding(2 if fixed else 1)),
     (

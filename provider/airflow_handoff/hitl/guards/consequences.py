@@ -195,7 +195,12 @@ class OpenRequest:
     ) -> States:
         """Return what happens to a downstream task, given the *result* of its trigger rule."""
         if is_excluded(self.graph, self.node, task, decision):
-            return SKIPPED if is_skip_certain(self.node, task, decision) else ANY_STATE
+            if not is_skip_certain(self.node, task, decision):
+                return ANY_STATE
+            waits_for_other_items = self.node.is_mapped and not task.has_same_groups(self.node)
+            if waits_for_other_items and "failed" in _list_end_states(self.node, SUCCESS):
+                return SKIPPED | trigger_rules.UPSTREAM_FAILED
+            return SKIPPED
         if not self.node.is_mapped:
             return result
         if not task.has_same_groups(self.node) or self.node.arguments.get("_is_mapped"):

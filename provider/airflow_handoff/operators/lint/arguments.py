@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 from dataclasses import fields
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from airflow.sdk import BaseNotifier, BaseOperator
 
@@ -12,7 +12,7 @@ from airflow_handoff._request import conditions
 from airflow_handoff._request.arguments import is_literal
 from airflow_handoff.compat.structure import MappedOperator
 from airflow_handoff.hitl.policy import FIELDS
-from airflow_handoff.operators import effective, overrides, spelling
+from airflow_handoff.operators import effective, mapping, overrides, spelling
 from airflow_handoff.operators.lint.tasks import (
     Problems,
     RequestTask,
@@ -85,20 +85,50 @@ def find_uncalled_arguments(request: RequestTask) -> Problems:
 
 
 def find_invalid_condition(request: RequestTask) -> Problems:
-    """The function in ``approve_if`` has parameters that Handoff cannot fill, or has none."""
+    """The function in ``approve_if`` has the wrong parameters, as in ``lambda result: ...``."""
     condition = request.arguments.get("approve_if")
-    if callable(condition) and not is_uncalled_task(condition):
-        has_result = getattr(request.operator_class, "_withholds", False)
-        if conditions.choose_call(condition, has_result=has_result) is None:
-            signature = inspect.signature(condition)
-            yield request.task, f"{request.task_id} will fail, because approve_if takes {signature}."
+    if not callable(condition) or is_uncalled_task(condition):
+        return
+    has_result = getattr(request.operator_class, "_withholds", False)
+    if conditions.choose_call(condition, has_result=has_result) is None:
+        signature = inspect.signature(condition)
+        yield request.task, f"{request.task_id} will fail, because approve_if takes {signature}."
+    elif inspect.isfunction(condition) and list(inspect.signature(condition).parameters)[:1] == ["result"]:
+        yield request.task, f"approve_if of {request.task_id} receives the context in its parameter result."
 
 
-def find_invalid_mapped_arguments(dag: CheckedDag) -> Problems:
-    """A mapped decorated task has an unknown or invalid argument. Airflow checks it only in the run."""
+def find_invalid_arguments(dag: CheckedDag) -> Problems:
+    """An argument of a mapped decorated task, or one from a cluster policy, will fail the task."""
     for request in dag.requests:
-        if isinstance(request.task, MappedOperator) and request.decorator_name and not request.is_standard:
-            yield from _check_mapped_arguments(request, request.task)
+        if request.is_standard:
+            continue
+        try:
+            if isinstance(request.task, MappedOperator) and request.decorator_name:
+                yield from _check_mapped_arguments(request, request.task)
+            _validate_policy(request)
+        except ValueError as error:
+            yield request.task, f"{request.task_id} will fail: {error}"
+
+
+def _validate_policy(request: RequestTask) -> None:
+    """Raise if the rules contradict each other. The constructor ran before the cluster policies."""
+    is_subclass = not request.operator_class.__module__.startswith("airflow_handoff.")
+    is_expanded = any(
+        isinstance(request.arguments.get(name), effective.Expanded) for name in (*FIELDS, "fail_on_reject")
+    )
+    if request.task.is_mapped and (is_subclass or is_expanded or request.kind != "approval"):
+        return  # Its constructor or its input can add arguments.
+    operator_args = _read_given_arguments(request)
+    operator_args.pop("options", None)
+    mapping.check_known_arguments(request.kind, operator_args)
+
+
+def _read_given_arguments(request: RequestTask) -> dict[str, Any]:
+    operator_args = dict(request.arguments)
+    for name in ("assigned_users", "defaults", "response_timeout"):
+        operator_args[name] = request.read_question_argument(name)
+    operator_args.pop("policy", None)  # Its fields are among the arguments.
+    return {name: value for name, value in operator_args.items() if value is not None}
 
 
 def _check_mapped_arguments(request: RequestTask, task: MappedOperator) -> Problems:
@@ -109,22 +139,15 @@ def _check_mapped_arguments(request: RequestTask, task: MappedOperator) -> Probl
     for name in sorted(task.partial_kwargs.keys() - accepted):
         suggestion = spelling.suggest_argument(request.operator_class, name)
         yield task, f"{task.task_id} will fail, because it has no argument {name!r}{suggestion or '.'}"
-    operator_args = {name: value for name, value in request.arguments.items() if value is not None}
-    operator_args.pop("policy", None)  # Its fields are among the arguments.
+    operator_args = _read_given_arguments(request)
     if "options" not in task.partial_kwargs:  # In default_args, they may be meant for other operators.
         operator_args.pop("options", None)
-    try:
-        request.operator_class._check_arguments(request.operator_class._add_default_arguments(operator_args))
-        if request.decorator_name == "@task.approval":
-            ResultOptions(
-                **{
-                    field.name: operator_args[field.name]
-                    for field in fields(ResultOptions)
-                    if field.name in operator_args
-                }
-            )
-    except ValueError as error:
-        yield task, f"{task.task_id} will fail: {error}"
+        if request.kind == "entry":
+            operator_args.setdefault("defaults", mapping.UNKNOWN)
+    request.operator_class._check_arguments(operator_args)
+    if request.decorator_name == "@task.approval":
+        names = operator_args.keys() & {field.name for field in fields(ResultOptions)}
+        ResultOptions(**{name: operator_args[name] for name in names})
 
 
 def find_misspelled_defaults(dag: CheckedDag) -> Problems:

@@ -103,18 +103,19 @@ CHECKS = (
     ),
     Check(
         "runs-after-rejection",
-        "Use approve_if instead of a branch, or set ignore_downstream_trigger_rules=True on the approval. "
-        "Give a report the trigger rule all_done.",
+        "Keep its default trigger rule, with approve_if instead of any branch, or set "
+        "ignore_downstream_trigger_rules=True on the approval. Give a report the trigger rule all_done.",
         check_dag=joins.find_joins_after_rejection,
     ),
     Check(
         "runs-before-answer",
-        "Use approve_if instead of a branch, or the trigger rule none_failed_min_one_success.",
+        "Keep its default trigger rule, with approve_if instead of any branch, or use "
+        "none_failed_min_one_success.",
         check_dag=joins.find_early_joins,
     ),
     Check(
         "runs-after-timeout",
-        'Set `on_timeout="fail"` or `on_timeout="reject"`, or use approve_if instead of a branch.',
+        'Set `on_timeout="fail"` or `on_timeout="reject"`, or keep its default trigger rule.',
         check_dag=joins.find_joins_after_timeout,
     ),
     Check(
@@ -145,8 +146,8 @@ CHECKS = (
     Check("invalid-condition", conditions.SIGNATURE_REMEDY, arguments.find_invalid_condition),
     Check(
         "invalid-argument",
-        "Correct the decorator's arguments.",
-        check_dag=arguments.find_invalid_mapped_arguments,
+        "Correct the task's arguments, or the cluster policy.",
+        check_dag=arguments.find_invalid_arguments,
     ),
     *map(_build_warning_check, dagwarnings.WARNINGS),
 )
