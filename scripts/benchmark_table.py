@@ -11,6 +11,8 @@ RESULTS = Path(__file__).resolve().parents[1] / "benchmarks" / "results"
 STANDARD = "standard"
 #: The beginning of each row that the manual shows.
 HEADLINES = (
+    "A plain approval and the next task",
+    "Parsing a Dag file with one approval",
     "Answer to downstream start, new request | 3.4",
     "Answer to completion, 200 tasks | 3.1",
     "Triggerer CPU over 120 s, 1000 pending | 3.2",
@@ -46,6 +48,18 @@ def render_row(
     baseline = f"{format_amount(peer[1])} ({peer[0]})" if peer else ""
     cells = (name, airflow, format_amount(value), baseline, "" if ratio is None else f"{ratio:.2f}", target)
     return f"| {' | '.join(cells)} |"
+
+
+def render_approval_rows(results: Any) -> Iterator[str]:
+    """Yield the rows for the CPU time of a plain approval."""
+    airflow = results["airflow"]
+    runs = results["runs"]
+    name = "A plain approval and the next task: CPU time"
+    peer = (STANDARD, runs["standard"]["total"])
+    yield render_row(name, airflow, "s", runs["handoff"]["total"], peer, "<= 1.3")
+    parsing = results["parsing"]
+    name = "Parsing a Dag file with one approval: CPU time"
+    yield render_row(name, airflow, "ms", parsing["handoff"], (STANDARD, parsing["standard"]))
 
 
 def render_answers_rows(results: Any) -> Iterator[str]:
@@ -293,6 +307,7 @@ def render_table() -> str:
     """Return the table, with one section per results file."""
     lines = ["| Measurement | Airflow | Handoff | Baseline | Ratio | Target |", "|---|---|---|---|---|---|"]
     sections = {
+        "approval": render_approval_rows,
         "answers": render_answers_rows,
         "hitl": render_hitl_rows,
         "inbox": render_inbox_rows,

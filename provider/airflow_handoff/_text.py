@@ -33,3 +33,8 @@ def abbreviate_names(names: Sequence[str], limit: int) -> str:
     if len(names) > limit:
         text += f" and {len(names) - limit:,} more"
     return text
+
+
+def shorten_text(text: str, limit: int = 300) -> str:
+    """Truncate untrusted text that is stored with the request."""
+    return text if len(text) <= limit else f"{text[:limit]}..."

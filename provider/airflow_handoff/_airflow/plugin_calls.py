@@ -12,8 +12,7 @@ from typing import Any, TypedDict
 
 from airflow_handoff._schema.keys import Call, XCom
 from airflow_handoff.compat import comms
-from airflow_handoff.hitl.delivery.revocations import encode_users_key
-from airflow_handoff.hitl.delivery.token import encode_json
+from airflow_handoff.hitl.delivery.encoding import encode_json
 from airflow_handoff.hitl.question import Respondent
 
 #: The IDs are sent in an XCom key, which is part of a URL.
@@ -102,6 +101,8 @@ def fetch_earlier_requests(ti: Any, user: Respondent) -> list[str]:
 
 def fetch_unavailable_users(ti: Any, users: Iterable[Respondent]) -> list[str]:
     """Return the IDs of the users who are deactivated or may not read this Dag's requests."""
+    from airflow_handoff.hitl.delivery.revocations import encode_users_key
+
     return _fetch_list(ti, encode_users_key(users))
 
 

@@ -6,31 +6,23 @@ Literal arguments are validated when the Dag is parsed, and all arguments after 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any
 
 from airflow.sdk import Param, timezone
 from pydantic import TypeAdapter, ValidationError
 
-from airflow_handoff._request.assignees import parse_references, parse_users, validate_assignees
 from airflow_handoff.compat.params import has_default, select_task_params
 from airflow_handoff.compat.structure import ParamsDict
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.delivery.links import parse_query_value
-from airflow_handoff.hitl.fields import resolve_field_type
-from airflow_handoff.hitl.fields.containers import ListType, Record
-from airflow_handoff.hitl.fields.schema import list_json_types
-from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
-from airflow_handoff.hitl.question import (
+from airflow_handoff.hitl.question_parts import (
     MAX_COMMENT_CHARS,
     FormField,
-    Question,
     find_default_problems,
-    find_form_problems,
-    find_json_problems,
     find_option_problems,
 )
 
@@ -38,7 +30,6 @@ if TYPE_CHECKING:
     from airflow.sdk import DAG, BaseOperator, Context
 
 
-_TIMEDELTA_ADAPTER: TypeAdapter[timedelta] = TypeAdapter(timedelta)
 _SCALAR_TYPES = (str, int, float, timedelta, type(None))
 #: Arguments validated at parse time, in addition to the policy.
 CHECKED_ARGUMENTS = ("options", "defaults", "multiple", "assigned_users", "response_timeout", "approval_key")
@@ -46,17 +37,6 @@ _LIST_TYPES = (list, tuple, set, frozenset)
 _MAX_KEY_CHARS = 250
 #: Headroom against datetime overflow, because the actual deadline is later than the one checked here.
 _OVERFLOW_MARGIN = timedelta(days=36_500)
-
-
-class CheckedPolicy(Protocol):
-    """The part of a policy that :func:`check_literals` needs."""
-
-    @property
-    def has_resolver(self) -> bool:
-        """Whether groups can be resolved."""
-
-    def find_problems(self, kind: str, operator_args: Mapping[str, Any]) -> list[str]:
-        """Return the errors that can be detected at parse time."""
 
 
 def is_template(value: object) -> bool:
@@ -75,52 +55,13 @@ def is_literal(value: object) -> bool:
     return isinstance(value, _SCALAR_TYPES)
 
 
-def check_literals(
-    kind: str,
-    operator_args: Mapping[str, Any],
-    form: Mapping[str, FormField],
-    policy: CheckedPolicy | None,
-    *,
-    final: bool = True,
-) -> None:
-    """Validate the arguments that are known when the Dag is parsed.
-
-    :param operator_args: The operator's arguments by name. Missing arguments are not validated.
-    :param policy: The policy, if there is one.
-    :param final: Whether the policy is complete. Part of a mapped task's policy may be known only at run
-        time.
-    :raises InvalidQuestion: With one sentence per error.
-    """
-    literals = {
-        name: operator_args[name]
-        for name in CHECKED_ARGUMENTS
-        if name in operator_args and is_literal(operator_args[name])
-    }
-    problems = find_form_problems(form)
-    problems += find_literal_option_problems(literals) + find_literal_default_problems(literals)
-    # Groups are valid assignees only if there is a resolver.
-    may_have_resolver = not final or (policy and policy.has_resolver)
-    validators: dict[str, Callable[[Any], object]] = {
-        "assigned_users": parse_references if may_have_resolver else validate_assignees,
-        "response_timeout": parse_relative_timeout,
-        "approval_key": validate_approval_key,
-    }
-    for name, validate in validators.items():
-        if literals.get(name) is not None:
-            problems += collect_errors(validate, literals[name])
-    if policy and not problems:
-        problems += policy.find_problems(kind, operator_args)
-    if problems:
-        raise InvalidQuestion(" ".join(problems))
-
-
 def find_literal_option_problems(operator_args: Mapping[str, Any]) -> list[str]:
     """Validate the options among an operator's arguments, if they are known when the Dag is parsed."""
     options = operator_args.get("options")
     if "options" not in operator_args or not is_literal(options):
         return []
     if not isinstance(options, _LIST_TYPES):
-        return [_describe_list_error("options", options)]
+        return [describe_list_error("options", options)]
     return find_option_problems(deduplicate_options(options))
 
 
@@ -150,55 +91,6 @@ def collect_errors(validate: Callable[..., object], *values: object) -> list[str
     except ValueError as error:
         return [str(error)]
     return []
-
-
-def build_question(
-    *,
-    subject: object,
-    body: object,
-    options: Any,
-    defaults: Sequence[str] | None,
-    multiple: bool,
-    form: Mapping[str, FormField],
-    assigned_users: Any,
-) -> Question:
-    """Build the question from rendered arguments.
-
-    :raises InvalidQuestion: If the arguments are invalid.
-    """
-    if isinstance(options, (str, Mapping)) or not isinstance(options, Iterable):
-        raise InvalidQuestion(_describe_list_error("options", options))
-    option_names = deduplicate_options(to_string_list(options))
-    problems = find_option_problems(option_names)
-    if defaults is not None:
-        problems += find_default_problems(defaults, option_names, multiple)
-    if subject is None:
-        problems.append('"subject" is required.')
-    if problems:
-        raise InvalidQuestion(" ".join(problems))
-    new_question = Question(
-        subject=str(subject),
-        body=None if body is None else str(body),
-        options=tuple(option_names),
-        multiple=multiple,
-        form=dict(form),
-        assigned_users=parse_users(assigned_users) if assigned_users else (),
-    )
-    if problems := find_question_problems(new_question):
-        raise InvalidQuestion(" ".join(problems))
-    return new_question
-
-
-def find_question_problems(question: Question) -> list[str]:
-    """Return the reasons why a question cannot be stored or displayed."""
-    values = question.model_dump(exclude={"form"})
-    problems = [f'"{name}" {problem}.' for name in values for problem in find_json_problems(values[name])]
-    if (length := len(question.body or "")) > MAX_CHARS:
-        problems.append(
-            f'"body" has {length:,} characters, but the page can display only {MAX_CHARS:,}. Shorten it '
-            "and link to the rest, so that approvers see everything they approve."
-        )
-    return [*problems, *find_form_problems(question.form)]
 
 
 def to_string_list(value: Any) -> list[str]:
@@ -237,7 +129,9 @@ def parse_duration(value: Any, name: str = "response_timeout") -> timedelta | No
         raise InvalidQuestion(f'"{name}" must be a timedelta, got {value!r}.')
     raw_length = float(value) if _is_numeric_string(value) else value
     try:
-        length = _TIMEDELTA_ADAPTER.validate_python(raw_length)
+        length: timedelta = (
+            value if type(value) is timedelta else TypeAdapter(timedelta).validate_python(raw_length)
+        )
         timezone.utcnow() + length + _OVERFLOW_MARGIN  # Raises if the deadline would be out of range.
     except (ValidationError, OverflowError):
         raise InvalidQuestion(f'"{name}" must be a timedelta, got {value!r}.') from None
@@ -290,7 +184,7 @@ def _is_numeric_string(value: object) -> bool:
     return isinstance(value, str) and value.strip().replace(".", "", 1).isdecimal()
 
 
-def _describe_list_error(name: str, value: object) -> str:
+def describe_list_error(name: str, value: object) -> str:
     if not value:
         return f'"{name}" cannot be empty. Provide at least one value.'
     return (
@@ -375,21 +269,6 @@ def render_defaults(
         if isinstance(value, str) and "type" in field.schema:
             value = parse_query_value(value, field.schema)
         yield field.name, replace(field, value=value)
-
-
-def adapt_schema_for_airflow_ui(field: FormField) -> dict[str, Any]:
-    """Give the items of a nested list a type. The Airflow UI would otherwise show ``[object Object]``."""
-    items = field.schema.get("items", {})
-    value_type = resolve_field_type(field)
-    if "array" not in list_json_types(field.schema) or not isinstance(items, dict) or "type" in items:
-        return field.schema
-    if isinstance(value_type, ListType) and isinstance(value_type.item_type, Record):
-        types: str | list[str] = ["object", "null"] if value_type.item_type.nullable else "object"
-    elif isinstance(field.value, list | tuple) and any(isinstance(item, dict | list) for item in field.value):
-        types = ["object", "array", "string", "number", "boolean", "null"]
-    else:
-        return field.schema
-    return {**field.schema, "items": {**items, "type": types}}
 
 
 def build_comment_field(mode: str | None) -> dict[str, Any]:

@@ -10,7 +10,7 @@ from airflow.sdk import XComArg
 from airflow_handoff._request.arguments import is_literal
 from airflow_handoff.compat.structure import MappedOperator, list_expand_inputs
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.hitl.policy import BRANCH
+from airflow_handoff.hitl.policy_fields import BRANCH
 
 if TYPE_CHECKING:
     from airflow_handoff.compat.structure import Operator

@@ -9,7 +9,6 @@ import warnings
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from airflow_handoff._request.expansion import find_unmatched_tasks, find_unprotected_tasks
 from airflow_handoff.findings import is_finding_ignored
 
 if TYPE_CHECKING:
@@ -18,6 +17,8 @@ if TYPE_CHECKING:
 
 def describe_unmatched_items(task: Operator, kind: str, operator_args: Mapping[str, Any]) -> str | None:
     """The items of a mapped downstream task cannot be matched with those of a mapped approval."""
+    from airflow_handoff._request.expansion import find_unmatched_tasks
+
     if not _can_skip(kind, operator_args) or not (names := find_unmatched_tasks(task)):
         return None
     return (
@@ -34,6 +35,8 @@ def describe_rejected_items(task: Operator, kind: str, operator_args: Mapping[st
         "ignore_downstream_trigger_rules"
     ):
         return None
+    from airflow_handoff._request.expansion import find_unprotected_tasks
+
     if not (names := find_unprotected_tasks(task)):
         return None
     return f"{', '.join(names)} also runs for the items that {task.task_id!r} rejects."
@@ -94,6 +97,9 @@ def warn_about_task(task: Operator, kind: str, operator_args: Mapping[str, Any])
     """Attribute each warning to the Dag's file. These checks run after its code, so no frame refers to it."""
     dag = task.get_dag()
     filename = dag.fileloc if dag else __file__
+    is_mapped = task.is_mapped or task.get_closest_mapped_task_group() is not None
     for name in WARNINGS:
+        if name.endswith("-items") and not is_mapped:
+            continue
         if message := build_warning(name, task, kind, operator_args):
             warnings.warn_explicit(f"Dag {task.dag_id!r}: {message}", UserWarning, filename, lineno=1)

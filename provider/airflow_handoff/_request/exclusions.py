@@ -7,7 +7,7 @@ import logging
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
-from airflow_handoff._airflow import accounts, plugin_calls
+from airflow_handoff._airflow import plugin_calls
 from airflow_handoff._request.definition import RequestArguments
 from airflow_handoff._schema.keys import XCom
 from airflow_handoff.compat import comms
@@ -74,6 +74,8 @@ def find_identity_error(state: RequestState, answer: Answer, context: Context) -
         return None
     if user is None or rules is None or not rules.excludes_by_name(_get_requester_name(context)):
         return None
+    from airflow_handoff._airflow import accounts
+
     if not (user.id.isdecimal() and accounts.records_editable_names()):
         return None
     return (

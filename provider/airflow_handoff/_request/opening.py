@@ -8,20 +8,13 @@ from typing import TYPE_CHECKING, Any
 from airflow.sdk.timezone import utcnow
 
 from airflow_handoff._airflow import plugin_calls
-from airflow_handoff._request import (
-    arguments,
-    assignees,
-    conditions,
-    exclusions,
-    policy,
-    unanswerable,
-    uploads,
-)
+from airflow_handoff._request import arguments, assignees, conditions, questions, uploads
 from airflow_handoff._request.definition import RequestArguments
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.params import list_inherited_params
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.policy import Rules
+from airflow_handoff.hitl.respondent import Respondent
 from airflow_handoff.hitl.state import RequestState
 
 if TYPE_CHECKING:
@@ -44,23 +37,13 @@ def create_state(request_args: RequestArguments, context: Context, *, is_new_req
     users = request_args.assigned_users
     if request_args.policy is None:
         _check_restrictions(request_args)
-        listed_users = assignees.parse_users(users)
-        normalize_user = assignees.build_account_normalizer(listed_users)
-        users = tuple(dict.fromkeys(map(normalize_user, listed_users)))
+        users = _list_distinct_users(users)
     elif is_new_request and _is_approved_by_rule(request_args, context):
         rules = APPROVED_BY_RULE
         users = ()
     else:
         _check_restrictions(request_args)
-        try:
-            excluded_users = exclusions.find_excluded_users(request_args, context)
-            rules = policy.resolve_policy(request_args.policy, vars(request_args), excluded_users)
-        except unanswerable.TooManyExcluded as error:
-            if is_new_request:
-                unanswerable.store_unanswerable_request(
-                    context["ti"], str(request_args.subject or request_args.task_id), error
-                )
-            raise
+        rules = _resolve_rules(request_args, context, is_new_request=is_new_request)
         users = rules.everyone
     if request_args.assigned_users is not None and not users and rules is not APPROVED_BY_RULE:
         log.warning("assigned_users is empty, so any user with permission on this Dag may answer.")
@@ -68,7 +51,7 @@ def create_state(request_args: RequestArguments, context: Context, *, is_new_req
     defaults = None
     if request_args.defaults is not None:
         defaults = tuple(arguments.to_string_list(request_args.defaults)) or None
-    question = arguments.build_question(
+    question = questions.build_question(
         subject=request_args.subject,
         body=request_args.body,
         options=request_args.options,
@@ -101,6 +84,28 @@ def create_state(request_args: RequestArguments, context: Context, *, is_new_req
         dag_params=dag_params,
     )
     return state.replace_question(question)  # This also computes the digest.
+
+
+def _list_distinct_users(assigned_users: object) -> tuple[Respondent, ...]:
+    if not (users := assignees.parse_users(assigned_users)):
+        return ()
+    from airflow_handoff._request.identities import build_account_normalizer
+
+    return tuple(dict.fromkeys(map(build_account_normalizer(users), users)))
+
+
+def _resolve_rules(request_args: RequestArguments, context: Context, *, is_new_request: bool) -> Rules:
+    from airflow_handoff._request import exclusions, resolution, unanswerable
+
+    try:
+        excluded_users = exclusions.find_excluded_users(request_args, context)
+        return resolution.resolve_policy(request_args.effective_policy, vars(request_args), excluded_users)
+    except unanswerable.TooManyExcluded as error:
+        if is_new_request:
+            unanswerable.store_unanswerable_request(
+                context["ti"], str(request_args.subject or request_args.task_id), error
+            )
+        raise
 
 
 def _check_restrictions(request_args: RequestArguments) -> None:

@@ -1,4 +1,4 @@
-"""The outcomes of a request: exceptions, return values and XCom records."""
+"""The outcomes of a request: return values and XCom records."""
 
 from __future__ import annotations
 
@@ -8,90 +8,11 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from airflow_handoff.compat.errors import AirflowException, AirflowFailException
-from airflow_handoff.compat.standard import HITLRejectException, HITLTimeoutError, HITLTriggerEventError
-from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.question import Answer, Vote
 
 if TYPE_CHECKING:
-    from airflow_handoff.hitl.state import InvalidAnswer, RequestState
-
-
-class HumanRejected(HandoffError, AirflowFailException, HITLRejectException):
-    """Raised on rejection if the task is configured to fail. The task is not retried.
-
-    :param approval_key: The request's approval key.
-    :param respondent: The name of the user who rejected, if known.
-    """
-
-    def __init__(self, approval_key: str, respondent: str | None = None) -> None:
-        super().__init__(f"{respondent or 'An approver'} rejected {approval_key!r}.")
-        self.approval_key = approval_key
-        self.respondent = respondent
-
-
-class HumanTimeout(HandoffError, AirflowFailException, HITLTimeoutError):
-    """Raised when a request times out without usable defaults. The task is not retried.
-
-    :param approval_key: The request's approval key.
-    :param reason: Why defaults could not be applied.
-    """
-
-    def __init__(self, approval_key: str, reason: str) -> None:
-        super().__init__(f"Request {approval_key!r} timed out: {reason}")
-        self.approval_key = approval_key
-        self.reason = reason
-
-
-class RequestWithdrawn(HandoffError, AirflowFailException):
-    """Raised when the requester withdraws the request. The task is not retried.
-
-    :param approval_key: The request's approval key.
-    :param by: The requester's name.
-    """
-
-    def __init__(self, approval_key: str, by: str) -> None:
-        super().__init__(f"{by} has withdrawn {approval_key!r}.")
-        self.approval_key = approval_key
-        self.by = by
-
-
-class TooManyRefused(HandoffError, AirflowFailException):
-    """Raised after too many invalid answers. The task is not retried.
-
-    :param approval_key: The request's approval key.
-    :param refused: The invalid answers.
-    """
-
-    def __init__(self, approval_key: str, refused: tuple[InvalidAnswer, ...]) -> None:
-        lines = "\n".join(f"{number}. {invalid}" for number, invalid in enumerate(refused, 1))
-        super().__init__(f"{len(refused)} answers to {approval_key!r} were invalid:\n{lines}")
-        self.approval_key = approval_key
-        self.refused = refused
-
-
-class RequestLost(HandoffError, HITLTriggerEventError):
-    """Raised when the task resumes with neither an answer nor a timeout. Task retries apply."""
-
-
-class SkipImpossible(HandoffError, AirflowException):
-    """Raised when downstream tasks cannot be skipped. Failing the task prevents them from running.
-
-    :param names: The tasks to skip.
-    :param found: How many of them exist.
-    :param index: The map index of the deciding task.
-    """
-
-    def __init__(self, names: Sequence[str], found: int, index: int) -> None:
-        super().__init__(
-            f"Cannot skip {list(names)!r} at map index {index} because Airflow has created only {found} "
-            f"of {len(names)} task instances. Failing this task so that none of them runs. Clear it to "
-            "decide again."
-        )
-        self.names = tuple(names)
-        self.found = found
-        self.index = index
+    from airflow_handoff.hitl.state import RequestState
 
 
 def build_result(answer: Answer, *, timedout: bool) -> dict[str, Any]:

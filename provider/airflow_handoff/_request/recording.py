@@ -5,11 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from airflow_handoff._airflow import metrics, plugin_calls
-from airflow_handoff._request import outcomes, skipping, telemetry
+from airflow_handoff._request import outcomes, telemetry
 from airflow_handoff._request.definition import RequestArguments
 from airflow_handoff._schema import keys
 from airflow_handoff.compat import comms
-from airflow_handoff.hitl.presentation import text
 from airflow_handoff.hitl.question import Answer
 from airflow_handoff.hitl.state import RequestState
 
@@ -47,11 +46,14 @@ def record_outcome(
         record["result"] = state.result.model_dump(mode="json", exclude=omitted_fields)
     if state.attachments:
         record["attachments"] = [file.model_dump() for file in state.attachments]
-    # An ApprovalOperator that fails on a rejection still returns the answer.
-    returns_rejection = outcome == "rejected" and not getattr(context.get("task"), "_withholds", False)
-    skipping.record_tasks_with_same_indexes(
-        context, has_failed_with_result=returns_rejection and code is not None
-    )
+    if comms.get_map_index(ti) >= 0:
+        from airflow_handoff._request import skipping
+
+        # An ApprovalOperator that fails on a rejection still returns the answer.
+        returns_rejection = outcome == "rejected" and not getattr(context.get("task"), "_withholds", False)
+        skipping.record_tasks_with_same_indexes(
+            context, has_failed_with_result=returns_rejection and code is not None
+        )
     ti.xcom_push(key=keys.XCom.OUTCOME, value=record)
     if comms.has_custom_xcom_backend():
         names = (
@@ -69,6 +71,8 @@ def record_outcome(
         summary = {name: record[name] for name in names if name in record}
         comms.push_to_database(ti, keys.XCom.OUTCOME_SUMMARY, summary)
     if request_args.note_on_run:
+        from airflow_handoff.hitl.presentation import text
+
         outcome_text = outcomes.describe_outcome(state, outcome, answer, timedout=timedout)
         index = comms.get_map_index(ti)
         label = state.approval_key if index < 0 else f"{state.approval_key} {index}"

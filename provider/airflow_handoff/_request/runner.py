@@ -19,34 +19,25 @@ from airflow_handoff._request import (
     exclusions,
     opening,
     outcomes,
-    policy,
+    questions,
     recording,
-    recovery,
     superseding,
     suspend,
     telemetry,
-    timers,
     uploads,
 )
 from airflow_handoff._request.definition import RequestArguments
+from airflow_handoff._request.errors import HumanTimeout, RequestLost, RequestWithdrawn, TooManyRefused
 from airflow_handoff._request.notify import Notifications
-from airflow_handoff._request.outcomes import (
-    DecidedRequest,
-    HumanTimeout,
-    RequestLost,
-    RequestWithdrawn,
-    TooManyRefused,
-)
-from airflow_handoff._request.recovery import RecoveredAnswer
+from airflow_handoff._request.outcomes import DecidedRequest
 from airflow_handoff._schema import keys
-from airflow_handoff._store import variables
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.errors import AirflowSkipException
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.hitl import delegation, events, timeouts, transitions
+from airflow_handoff.hitl import events, timeouts, transitions
 from airflow_handoff.hitl.annotations import Notifier
-from airflow_handoff.hitl.fields import display
 from airflow_handoff.hitl.question import APPROVE, APPROVED_OUTCOMES, REJECT, Answer, Question
+from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.state import MAX_INVALID_ANSWERS, Delegation, InvalidAnswer, RequestState
 from airflow_handoff.hitl.validation import Accepted, Refused, validate_defaults
 from airflow_handoff.hitl.verdict import (
@@ -67,6 +58,8 @@ from airflow_handoff.hitl.votes import compute_progress
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
+
+    from airflow_handoff._request.recovery import RecoveredAnswer
 
 
 @runtime_checkable
@@ -233,6 +226,8 @@ class RequestRunner:
         """
         if self.resumed_state is not None or not self._began_before:
             return ()
+        from airflow_handoff._request import recovery
+
         return [
             recovery.parse_recovered_answer(item)
             for item in plugin_calls.fetch_answers(self.context, self.arguments.retries)
@@ -249,6 +244,8 @@ class RequestRunner:
             return self.resumed_state.reassignments
         if not self._began_before:
             return ()
+        from airflow_handoff.hitl import delegation
+
         return delegation.parse_reassignments(plugin_calls.fetch_reassignments(self.context["ti"]))
 
     def evaluate_recovered(
@@ -291,8 +288,11 @@ class RequestRunner:
         :param write: Whether to write the row. This clears any response, so it must be false after a timer.
         """
         if state.result is not None and state.result.is_outdated:
-            state = self.task._apply_corrections(self, state, display.get_default_values(state.question.form))
+            state = self.task._apply_corrections(self, state, get_default_values(state.question.form))
         if state.question.assigned_users:
+            from airflow_handoff._store import variables
+            from airflow_handoff.hitl import delegation
+
             all_delegations = delegation.parse_delegations(variables.read_in_task(delegation.VARIABLE))
             delegations = delegation.select_for_request(all_delegations, state, utcnow())
             # The inbox finds delegates through the row.
@@ -379,6 +379,8 @@ class RequestRunner:
 
     def _keep_waiting(self, state: RequestState, decision: Decision, now: datetime) -> NoReturn:
         """Act on a timer or a change of assignees, without overwriting an answer that has just arrived."""
+        from airflow_handoff._request import timers
+
         self.log_progress(state)
         previous_rules = state.policy
         state = self.refresh_assignees(transitions.clear_progress(state))
@@ -466,6 +468,8 @@ class RequestRunner:
 
     def resume_without_kwargs(self, reason: str) -> NoReturn:
         """Reopen the request after an answer that Airflow could not deliver."""
+        from airflow_handoff._request import recovery
+
         state = self.task._create_state(self)
         ti = self.context["ti"]
         # Without the index Airflow returns what all instances of a mapped task have pushed.
@@ -527,7 +531,7 @@ class RequestRunner:
         if APPROVE in answer.chosen_options:
             final_values = answer.params_input
         else:
-            final_values = display.get_default_values(state.question.form)
+            final_values = get_default_values(state.question.form)
         final_state = self.task._apply_corrections(self, state, final_values)
         self.report_outcome(final_state, outcome, code, answer, timedout=timedout)
         self.task._finish_request(self.context, state, answer, value)
@@ -610,7 +614,7 @@ class RequestRunner:
         if new_question.options != options or new_question.multiple:
             raise InvalidQuestion(f'"revise" must not change the options {list(options)!r}.')
         question = new_question.model_copy(update={"assigned_users": users})
-        if problems := arguments.find_question_problems(question):
+        if problems := questions.find_question_problems(question):
             raise InvalidQuestion(" ".join(problems))
         state = apply_decision(state, replace(verdict, question=question), utcnow())
         if revised_state.held is not None:
@@ -626,9 +630,11 @@ class RequestRunner:
         current_rules = state.policy
         if current_rules is None or not self.policy.has_resolver:
             return state
+        from airflow_handoff._request.resolution import resolve_policy
+
         state = transitions.record_resolver_call(state, utcnow())
         try:
-            latest_rules = policy.resolve_policy(self.policy, vars(self.arguments), current_rules.excluded)
+            latest_rules = resolve_policy(self.policy, vars(self.arguments), current_rules.excluded)
             rules = current_rules.joined_by(latest_rules)
         except Exception as error:
             self.log.warning("Keeping the current assignees because the resolver failed: %s", error)

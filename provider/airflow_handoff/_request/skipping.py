@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING, Literal
 from airflow_handoff._airflow import plugin_calls
 from airflow_handoff._request.dagchecks import list_skippable_tasks
 from airflow_handoff._request.dagwarnings import build_warning
+from airflow_handoff._request.errors import SkipImpossible
 from airflow_handoff._request.expansion import build_index_matcher, build_task_mapping
-from airflow_handoff._request.outcomes import SkipImpossible
 from airflow_handoff._schema import keys
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.comms import count_instances, pull_from_all_indexes

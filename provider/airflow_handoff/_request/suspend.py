@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Any, NoReturn, cast
 
 from airflow.sdk.timezone import utcnow
 
-from airflow_handoff._store.sql import MYSQL_MAX_BYTES
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.suspension import (
     get_timer_delay,
@@ -15,7 +14,6 @@ from airflow_handoff.compat.suspension import (
 )
 from airflow_handoff.hitl import transitions
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates
-from airflow_handoff.hitl.presentation import result, text
 from airflow_handoff.hitl.question import RESUMES_KEY, Respondent
 from airflow_handoff.hitl.state import (
     RequestState,
@@ -70,6 +68,8 @@ def _upsert_row(body: str | None, **row: Any) -> Any:
     try:
         return comms.upsert_hitl_detail(body=body, **row)
     except Exception:  # The type differs between a worker and dag.test().
+        from airflow_handoff._store.sql import MYSQL_MAX_BYTES
+
         if body is None or len(body.encode()) <= MYSQL_MAX_BYTES:
             raise
     notice = "**This text is truncated. Open the request from the Requests menu to read all of it.**\n\n"
@@ -96,12 +96,18 @@ def _build_trigger(
 def _render_body_with_progress(state: RequestState) -> str | None:
     """Append the voting progress to the body, the only place where the Airflow UI can show it."""
     vote_progress = compute_progress(state)
-    body = result.render_full_body(state)
+    body = state.question.body
+    if state.result is not None or state.attachments:
+        from airflow_handoff.hitl.presentation.result import render_full_body
+
+        body = render_full_body(state)
     if vote_progress is None:
         return body
     needs_one_approval = vote_progress.required_approvals == 1 and len(vote_progress.missing) == 1
     if needs_one_approval and not state.votes:
         return body
+    from airflow_handoff.hitl.presentation import text
+
     return "\n\n".join(filter(None, (body, f"**{text.escape_markdown(vote_progress.sentence)}**")))
 
 

@@ -23,12 +23,12 @@ from airflow_handoff._results.values import (
     to_builtin_class,
     to_jsonable,
 )
+from airflow_handoff._text import shorten_text
 from airflow_handoff.compat import comms
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.fields.base import Path
 from airflow_handoff.hitl.files import MB
 from airflow_handoff.hitl.question import SERIALIZATION_KEYS, find_json_problems
-from airflow_handoff.hitl.values import shorten_text
 
 if TYPE_CHECKING:
     from airflow_handoff.compat.structure import RuntimeTaskInstanceProtocol

@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import importlib.metadata
 import re
+import sys
 
 from airflow_handoff.exceptions import EnvironmentUnfit
 
@@ -12,14 +13,20 @@ MINIMUM = (3, 1)
 LATEST_TESTED = (3, 4)
 
 
-@functools.cache  # Each lookup reads package metadata from disk.
+@functools.cache  # Unless Airflow is imported, this reads package metadata from disk.
 def _read_installed_release() -> tuple[int, ...]:
+    if version := getattr(sys.modules.get("airflow"), "__version__", None):
+        return _parse_release(version)
     for distribution in ("apache-airflow-core", "apache-airflow"):
         try:
-            return tuple(map(int, re.findall(r"\d+", importlib.metadata.version(distribution))[:3]))
+            return _parse_release(importlib.metadata.version(distribution))
         except importlib.metadata.PackageNotFoundError:
             continue
     return ()
+
+
+def _parse_release(version: str) -> tuple[int, ...]:
+    return tuple(map(int, re.findall(r"\d+", version)[:3]))
 
 
 def get_airflow_version() -> tuple[int, int] | None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, cast, overload
 
-from airflow_handoff.operators.conversation import AskingFunctionOperator
 from airflow_handoff.operators.taskflow import (
     ApprovalFunctionOperator,
     HITLBranchFunctionOperator,
@@ -115,4 +114,6 @@ def asking(
 
     :param kwargs: The arguments of :class:`airflow_handoff.operators.conversation.AskingFunctionOperator`.
     """
+    from airflow_handoff.operators.conversation import AskingFunctionOperator
+
     return create_decorator(AskingFunctionOperator, python_callable, kwargs)

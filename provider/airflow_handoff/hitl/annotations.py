@@ -6,12 +6,12 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, TypeAlias
 
-from airflow_handoff.hitl.question import Respondent
-
 if TYPE_CHECKING:
     import os
 
     from airflow.sdk import Context, ObjectStoragePath, XComArg
+
+    from airflow_handoff.hitl.respondent import Respondent
 
 #: A string, a Jinja template or the result of an upstream task.
 Text: TypeAlias = "str | XComArg"

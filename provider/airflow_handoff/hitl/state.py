@@ -17,7 +17,6 @@ from airflow_handoff.hitl import digest as digests
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import FormField, Question, Respondent, Vote
-from airflow_handoff.hitl.values import describe_schema_errors
 
 HANDOFF_KEY = keys.STATE
 STATE_VERSION = formats.REQUEST_STATE.version
@@ -143,6 +142,8 @@ class CallbackSettings(_FrozenModel):
 
     def find_payload_errors(self, payload: Any) -> tuple[str, ...]:
         """Validate a payload and return the error messages."""
+        from airflow_handoff.hitl.values import describe_schema_errors
+
         return tuple(describe_schema_errors(FormField(name=PAYLOAD, schema=self.schema_), payload))
 
 

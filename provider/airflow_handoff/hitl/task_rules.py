@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from airflow_handoff._schema import formats
-from airflow_handoff.hitl.policy import FIELDS, RESTRICTIONS
+from airflow_handoff.hitl.policy_fields import FIELDS, RESTRICTIONS
 
 #: The serialized field of a plain task, or the key in the ``default_args`` of a mapped one.
 RECORD_FIELD = "_handoff_rules"

@@ -9,7 +9,7 @@ from typing import Any, Literal
 
 import msgspec
 
-from airflow_handoff._text import abbreviate_names
+from airflow_handoff._text import abbreviate_names, shorten_text
 from airflow_handoff.hitl import CALLBACK_ID, approvers
 from airflow_handoff.hitl.question import (
     COMMENT,
@@ -24,7 +24,6 @@ from airflow_handoff.hitl.question import (
     find_json_problems,
 )
 from airflow_handoff.hitl.state import PAYLOAD, STATUS, RequestState
-from airflow_handoff.hitl.values import describe_input_errors, normalize_value, shorten_text
 
 RefusalCause = Literal["answer", "voted"] | approvers.IneligibilityCause
 #: Validation errors are stored with the request and shown to users, so their number is limited.
@@ -82,6 +81,8 @@ def validate_answer(state: RequestState, answer: Answer) -> Verdict:
         return Refused(tuple(reasons))
     values = {name: field.value for name, field in question.form.items()}
     for name, value in fields.items():
+        from airflow_handoff.hitl.values import describe_input_errors, normalize_value
+
         # A rejection needs no form data, so its invalid values are dropped.
         if is_rejection and any(describe_input_errors(form[name], value)):
             continue
@@ -172,6 +173,8 @@ def _find_form_errors(
 
 
 def _find_value_errors(field: FormField, fields: Mapping[str, Any]) -> Iterator[str]:
+    from airflow_handoff.hitl.values import describe_input_errors
+
     if field.name in fields:
         yield from describe_input_errors(field, fields[field.name])
     elif not _has_valid_default(field):
@@ -180,6 +183,8 @@ def _find_value_errors(field: FormField, fields: Mapping[str, Any]) -> Iterator[
 
 def _has_valid_default(field: FormField) -> bool:
     """Return whether the field has a valid default. An invalid default only prefills the form."""
+    from airflow_handoff.hitl.values import describe_input_errors
+
     return field.has_default and next(describe_input_errors(field, field.value), None) is None
 
 

@@ -14,6 +14,7 @@ import jsonschema
 import referencing
 import referencing.exceptions
 
+from airflow_handoff._text import shorten_text
 from airflow_handoff.hitl.fields import CANONICAL, Formats, Path, resolve_field_type, resolve_schema_type
 from airflow_handoff.hitl.fields.numbers import format_number, to_decimal
 from airflow_handoff.hitl.question import FormField
@@ -265,8 +266,3 @@ def _describe_error(error: Any, formats: Formats) -> str:
     else:
         expected = ", ".join(map(str, alternatives))
     return _MESSAGES[error.validator].format(repr(error.instance), expected)
-
-
-def shorten_text(text: str, limit: int = 300) -> str:
-    """Truncate untrusted text that is stored with the request."""
-    return text if len(text) <= limit else f"{text[:limit]}..."

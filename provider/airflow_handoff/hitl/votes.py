@@ -2,31 +2,22 @@
 
 from __future__ import annotations
 
-import json
-from collections import Counter
 from collections.abc import Sequence
 from datetime import datetime
 from itertools import chain
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.approvers import (
     compute_escalation_level,
     join_with_and,
     list_users_at_level,
     map_voters_to_delegators,
 )
-from airflow_handoff.hitl.fields import resolve_field_type
 from airflow_handoff.hitl.policy import Rules, needed_approvals, unfilled
-from airflow_handoff.hitl.presentation.result import get_correction_field_names, is_hidden_from_messages
 from airflow_handoff.hitl.question import APPROVE, Respondent, Vote
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.tables.correction import list_patch_corrections
 
-#: The maximum number of corrected fields listed individually.
-_MAX_CHANGES = 5
-_PLAIN_CONTROLS = ("number", "date", "time", "boolean", "choice")
 _NUMBER_WORDS = ("no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine")
 
 
@@ -199,50 +190,11 @@ def _format_voter(vote: Vote) -> str:
 
 
 def _describe_changes(state: RequestState, vote: Vote) -> str:
-    """Describe a vote's corrections: `` with amount 300 instead of 500``."""
-    # The sentence is also sent in messages, and text could be a secret.
-    hidden = get_correction_field_names(state) if is_hidden_from_messages(state) else ()
-    form = state.question.form
-    printable_fields = {
-        name
-        for name in form
-        if name not in hidden and resolve_field_type(form[name]).control in _PLAIN_CONTROLS
-    }
-    changes = []
-    for name, (old_value, new_value) in vote.changed.items():
-        if state.table and name in PATCH_FIELDS:
-            continue
-        if name in printable_fields:
-            changes.append(f"{name} {_describe_new_value(new_value, old_value)}")
-        else:
-            changes.append(f"{name} corrected")
-    if state.table:
-        changes += _describe_row_changes(vote)
-    if not changes:
+    if not vote.changed:
         return ""
-    if len(changes) > _MAX_CHANGES:
-        changes = [*changes[:_MAX_CHANGES], f"{len(changes) - _MAX_CHANGES} more fields"]
-    return f" with {join_with_and(changes)}"
+    from airflow_handoff.hitl.presentation.corrections import describe_changes
 
-
-def _describe_row_changes(vote: Vote) -> list[str]:
-    """Return phrases such as ``2 rows excluded``."""
-    row_actions = dict.fromkeys(
-        (correction.action, correction.row) for correction in list_patch_corrections(vote)
-    )
-    phrases = []
-    for action, row_count in Counter(action for action, _ in row_actions).items():
-        verb = "corrected" if action == "changed" else action
-        noun = "row" if row_count == 1 else "rows"
-        phrases.append(f"{row_count:,} {noun} {verb}")
-    return phrases
-
-
-def _describe_new_value(new_value: object, old_value: object) -> str:
-    text = json.dumps(new_value, ensure_ascii=False)
-    if old_value is not None:
-        text += f" instead of {json.dumps(old_value, ensure_ascii=False)}"
-    return text
+    return describe_changes(state, vote)
 
 
 def _spell_number(count: int) -> str:

@@ -10,8 +10,7 @@ from airflow.sdk import Param
 from airflow_handoff._request import arguments
 from airflow_handoff.compat.params import raise_invalid_value
 from airflow_handoff.compat.structure import ParamsDict
-from airflow_handoff.hitl.question import COMMENT, FormField
-from airflow_handoff.hitl.values import describe_schema_errors
+from airflow_handoff.hitl.question_parts import COMMENT, FormField
 
 
 def list_templated_fields(form: Mapping[str, FormField], task_param_names: Collection[str]) -> list[str]:
@@ -26,11 +25,15 @@ def list_templated_fields(form: Mapping[str, FormField], task_param_names: Colle
 
 def serialize_fields(form: Mapping[str, FormField]) -> dict[str, dict[str, Any]]:
     """Return the fields as Airflow stores them in the HITL row."""
+    if not form:
+        return {}
+    from airflow_handoff._request.ui_schema import adapt_schema_for_airflow_ui
+
     return {
         name: {
             "value": field.value,
             "description": field.description,
-            "schema": arguments.adapt_schema_for_airflow_ui(field),
+            "schema": adapt_schema_for_airflow_ui(field),
             "source": "task",
         }
         for name, field in form.items()
@@ -46,6 +49,8 @@ def validate_values(
     :raises ValueError: If the values are not those of the form's fields.
     :raises ParamValidationError: If a value does not match its field's schema.
     """
+    from airflow_handoff.hitl.values import describe_schema_errors
+
     values = {name: value for name, value in params_input.items() if name != COMMENT or name in form}
     undeclared = set(inherited_names) - set(form)
     if form and values and set(values) - undeclared != set(form):

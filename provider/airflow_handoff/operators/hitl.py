@@ -4,10 +4,12 @@ These are drop-in replacements for ``airflow.providers.standard.operators.hitl``
 result keys. All additional arguments are optional.
 
 The classes must stay in this module, because serialized Dags store its name and the API server compares it.
+Every task of a Dag file imports this module, so the code that runs a request is imported where it is used.
 """
 
 from __future__ import annotations
 
+import importlib
 import warnings
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -19,15 +21,9 @@ require_airflow("airflow_handoff.operators.hitl")
 
 from airflow.sdk import BaseOperatorLink
 
-from airflow_handoff._request import (
-    arguments,
-    dagchecks,
-    dagwarnings,
-    skipping,
-)
+from airflow_handoff._request import arguments, dagchecks, dagwarnings, literals
 from airflow_handoff._request import policy as policies
-from airflow_handoff._request.expansion import build_task_mapping
-from airflow_handoff._request.outcomes import (
+from airflow_handoff._request.errors import (
     HumanRejected,
     HumanTimeout,
     RequestLost,
@@ -39,12 +35,9 @@ from airflow_handoff.compat import comms, standard
 from airflow_handoff.compat.errors import AirflowProviderDeprecationWarning
 from airflow_handoff.compat.params import list_inherited_params
 from airflow_handoff.compat.structure import ParamsDict, add_partial_validation
-from airflow_handoff.compat.suspension import find_delivery_error
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import task_rules
-from airflow_handoff.hitl.business_hours import BusinessHours
-from airflow_handoff.hitl.guards.routing import Routing
-from airflow_handoff.hitl.policy import (
+from airflow_handoff.hitl.policy_fields import (
     CONTINUE,
     FIELDS,
     ApprovalPolicy,
@@ -53,7 +46,7 @@ from airflow_handoff.hitl.policy import (
     Group,
     OnTimeout,
 )
-from airflow_handoff.hitl.question import COMMENT, Answer, FormField, Question
+from airflow_handoff.hitl.question_parts import COMMENT, FormField
 from airflow_handoff.operators import (
     attributes,
     branches,
@@ -71,7 +64,6 @@ from airflow_handoff.operators.effective import get_argument
 from airflow_handoff.operators.enforcement import set_argument
 from airflow_handoff.operators.mapping import UNKNOWN, iter_instance_arguments
 from airflow_handoff.operators.pagelink import AnswerPageLink
-from airflow_handoff.operators.prefilled_links import build_prefilled_link
 from airflow_handoff.operators.summary import ApprovalSummaryOperator, drop_summarized_tasks
 
 if TYPE_CHECKING:
@@ -80,8 +72,11 @@ if TYPE_CHECKING:
 
     from airflow_handoff._request.definition import RequestArguments
     from airflow_handoff._request.runner import RequestRunner
+    from airflow_handoff._request.skipping import RejectPolicy
     from airflow_handoff.compat.structure import MappedOperator, Operator, RuntimeTaskInstanceProtocol
     from airflow_handoff.hitl import annotations as types
+    from airflow_handoff.hitl.business_hours import BusinessHours
+    from airflow_handoff.hitl.question import Answer, Question
     from airflow_handoff.hitl.state import RequestKind, RequestState
     from airflow_handoff.operators.keywords import ApprovalArguments, ChoiceArguments, TaskArguments
 
@@ -107,6 +102,18 @@ __all__ = [
 ]
 
 Notifier = Callable[[Any], Any]
+#: The Pydantic models that this module exports, with their modules. They are loaded on first use.
+_MODELS = {"Answer": "question", "BusinessHours": "business_hours", "Question": "question"}
+
+if not TYPE_CHECKING:  # A type checker would otherwise accept any name.
+
+    def __getattr__(name: str) -> Any:
+        if name not in _MODELS:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        return getattr(importlib.import_module(f"airflow_handoff.hitl.{_MODELS[name]}"), name)
+
+    def __dir__() -> list[str]:
+        return [*globals(), *_MODELS]
 
 
 def request_input(*args: Any, **kwargs: Any) -> Any:
@@ -284,7 +291,7 @@ class HITLOperator(attributes.BaseHITLOperator):
         self.validate_defaults()
         # A subclass may have replaced the checks of the options and defaults.
         other_args = {name: value for name, value in vars(self).items() if name != "options"}
-        arguments.check_literals(self.kind, other_args, self.form, self._build_policy())
+        literals.check_literals(self.kind, other_args, self.form, self._build_policy())
 
     def _withhold_templated_params(self, task_param_names: frozenset[str]) -> None:
         #: Fields with templated defaults. Values from ``expand`` are never rendered.
@@ -439,8 +446,6 @@ class HITLOperator(attributes.BaseHITLOperator):
             self._check_attributes()
             self._complete_form(context)
         self.hitl_summary_extra.update(self._describe_routing())
-        groups = build_task_mapping(self).groups if get_argument(self, "distinct_from") else ()
-        earlier_tasks = {name: self.dag.get_task(name) for name in self._resolve_distinct_from()}
         policy = self._build_policy()
         operator_args = effective.read_arguments(self)
         notifiers = policies.parse_notifiers(operator_args["notifiers"] or ())
@@ -459,10 +464,7 @@ class HITLOperator(attributes.BaseHITLOperator):
             assigned_users=operator_args["assigned_users"],
             response_timeout=operator_args["response_timeout"],
             policy=policy,
-            distinct_from={
-                name: bool(groups) and build_task_mapping(task).groups == groups
-                for name, task in earlier_tasks.items()
-            },
+            distinct_from=self._match_earlier_tasks(),
             comment_mode=self._get_comment_mode(),
             fail_on_reject=getattr(self, "fail_on_reject", False),
             notifiers=notifiers,
@@ -502,6 +504,18 @@ class HITLOperator(attributes.BaseHITLOperator):
         names = arguments.to_string_list(get_argument(self, "distinct_from") or ())
         return [dagchecks.resolve_upstream_id(self, name) for name in names]
 
+    def _match_earlier_tasks(self) -> dict[str, bool]:
+        """Return the tasks of ``distinct_from``, each with whether only the same map index counts."""
+        if not (task_ids := self._resolve_distinct_from()):
+            return {}
+        from airflow_handoff._request.expansion import build_task_mapping
+
+        groups = build_task_mapping(self).groups
+        return {
+            name: bool(groups) and build_task_mapping(self.dag.get_task(name)).groups == groups
+            for name in task_ids
+        }
+
     def _expose_question(self, state: RequestState) -> Mapping[str, Any]:
         """Copy the current question to the attributes that notifiers, callbacks and listeners read."""
         question = state.question
@@ -538,6 +552,7 @@ class HITLOperator(attributes.BaseHITLOperator):
 
     def resume_execution(self, next_method: str, next_kwargs: dict[str, Any] | None, context: Context) -> Any:
         """Resume the task. If Airflow could not deliver the answer, reopen the request."""
+        from airflow_handoff.compat.suspension import find_delivery_error
         from airflow_handoff.hitl.state import HANDOFF_KEY, RequestState
 
         self._update_execution(replayed_arguments=None)
@@ -577,6 +592,9 @@ class HITLOperator(attributes.BaseHITLOperator):
         """Record that nothing is excluded if a subclass finished without Handoff's outcome."""
         lacks_routing = self.kind in ("approval", "branch") and not self._execution.has_outcome
         if lacks_routing and comms.is_task_running(context):
+            from airflow_handoff._request import skipping
+            from airflow_handoff.hitl.guards.routing import Routing
+
             skipping.record_tasks_with_same_indexes(context)
             comms.push_to_database(context["ti"], keys.XCom.ROUTING, Routing(frozenset()).serialize())
 
@@ -732,6 +750,8 @@ class HITLOperator(attributes.BaseHITLOperator):
         :param params_input: Form values to prefill. *params_inputs* is an alias.
         :raises ValueError: If an option or field is unknown, or there is no base URL.
         """
+        from airflow_handoff.operators.prefilled_links import build_prefilled_link
+
         fields = {**(params_input or {}), **(params_inputs or {})}
         return build_prefilled_link(self, task_instance, base_url, options, fields)
 
@@ -794,7 +814,7 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
         *,
         ignore_downstream_trigger_rules: bool = False,
         fail_on_reject: bool = False,
-        reject_policy: skipping.RejectPolicy = "any",
+        reject_policy: RejectPolicy = "any",
         **kwargs: Unpack[ApprovalArguments],
     ) -> None:
         self._check_approval_arguments({**kwargs, "reject_policy": reject_policy})
@@ -855,14 +875,17 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
     def _route_downstream(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
         approved = self.APPROVE in answer.chosen_options
         self.hitl_summary_extra["approved"] = approved
+        branch = dagchecks.resolve_reject_branch(self, get_argument(self, "on_reject"))
+        if approved and not branch and not self._continues_on_reject:
+            return
+        from airflow_handoff._request import skipping
+
         if self._continues_on_reject:
             skipping.exclude_tasks(self, context, value, targets=[], later_tasks=False)
             return
-        branch = dagchecks.resolve_reject_branch(self, get_argument(self, "on_reject"))
         if approved:
-            if branch:
-                reject_tasks = skipping.select_direct_downstream(self, branch)
-                skipping.exclude_tasks(self, context, value, reject_tasks, later_tasks=False)
+            reject_tasks = skipping.select_direct_downstream(self, branch)
+            skipping.exclude_tasks(self, context, value, reject_tasks, later_tasks=False)
             return
         if self._fails_on_reject:
             if comms.is_task_running(context):
@@ -951,6 +974,8 @@ class HITLBranchOperator(HITLOperator, standard.BranchMixIn):
         return "branched", None
 
     def _route_downstream(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
+        from airflow_handoff._request import skipping
+
         chosen = [
             name for names in self._resolve_branch_targets(answer.chosen_options).values() for name in names
         ]

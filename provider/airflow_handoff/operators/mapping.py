@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Any
 
 from airflow.sdk import BaseOperator, XComArg
 
-from airflow_handoff._request import arguments
+from airflow_handoff._request import arguments, literals
 from airflow_handoff._request import policy as policies
 from airflow_handoff.compat.structure import MappedOperator, is_default_execution_timeout
-from airflow_handoff.hitl.policy import FIELDS
+from airflow_handoff.hitl.policy_fields import FIELDS
 from airflow_handoff.operators.effective import (
     list_argument_names,
     list_possible_values,
@@ -75,7 +75,7 @@ def check_known_arguments(kind: str, operator_args: Mapping[str, Any]) -> None:
     merged_policy = None
     if not is_policy_unknown:
         merged_policy = policies.build_policy(policies.merge_policy(policy, policy_arguments), comment=None)
-    arguments.check_literals(kind, operator_args, form, merged_policy, final=not is_policy_unknown)
+    literals.check_literals(kind, operator_args, form, merged_policy, final=not is_policy_unknown)
 
 
 def add_prerequisites(

@@ -14,8 +14,8 @@ from airflow.sdk import Param
 
 from airflow_handoff._request import arguments
 from airflow_handoff.compat.structure import ParamsDict
-from airflow_handoff.hitl.policy import ApprovalPolicy, Group
-from airflow_handoff.hitl.question import COMMENT, FormField
+from airflow_handoff.hitl.policy_fields import ApprovalPolicy, Group
+from airflow_handoff.hitl.question_parts import COMMENT, FormField
 from airflow_handoff.operators.effective import get_operator_class, read_arguments
 
 if TYPE_CHECKING:

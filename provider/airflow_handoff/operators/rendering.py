@@ -14,7 +14,7 @@ import jinja2
 from pydantic_core import to_jsonable_python
 
 from airflow_handoff._request import arguments
-from airflow_handoff.hitl.policy import FIELDS, RESTRICTIONS
+from airflow_handoff.hitl.policy_fields import FIELDS, RESTRICTIONS
 from airflow_handoff.operators.attributes import BaseHITLOperator
 
 if TYPE_CHECKING:

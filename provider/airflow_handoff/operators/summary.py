@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from airflow.sdk import BaseOperator
 
-from airflow_handoff._request import arguments, counting, dagchecks, skipping
-from airflow_handoff._request.outcomes import HumanRejected
+from airflow_handoff._request import arguments, dagchecks
+from airflow_handoff._request.errors import HumanRejected
 from airflow_handoff.compat import comms, standard
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.operators import effective, enforcement, mapping
@@ -86,6 +86,8 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
 
         :raises HumanRejected: If there are too few and ``on_reject`` is ``"fail"``.
         """
+        from airflow_handoff._request import counting, skipping
+
         enforcement.assign_arguments(self, effective.get_enforced_arguments(self))
         # A cluster policy may have changed the attributes.
         self._check_attributes()

@@ -11,14 +11,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from airflow_handoff._request.arguments import (
-    build_question,
-    check_literals,
     is_literal,
     parse_duration,
     to_string_list,
     validate_approval_key,
 )
 from airflow_handoff._request.assignees import parse_users
+from airflow_handoff._request.literals import check_literals
+from airflow_handoff._request.questions import build_question
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.question import Respondent
 

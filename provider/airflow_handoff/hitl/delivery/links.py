@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qs, quote, urlencode, urlsplit
 
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.hitl.question import find_json_problems
+from airflow_handoff.hitl.question_parts import find_json_problems
 
 if TYPE_CHECKING:
     from airflow_handoff.hitl.delivery.callback import Address

@@ -14,7 +14,7 @@ from pydantic import AwareDatetime, ConfigDict, TypeAdapter
 
 from airflow_handoff._schema import formats, keys
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.hitl.delivery.token import decode_json, encode_json
+from airflow_handoff.hitl.delivery.encoding import decode_json, encode_json
 from airflow_handoff.hitl.question import Respondent
 
 #: The Variable that maps users to revocation times: ``{"ada": "2026-12-24T09:00:00+00:00"}``.

@@ -6,18 +6,15 @@ Anyone with the link can answer, and anyone with the key can create links, so Ha
 
 from __future__ import annotations
 
-import base64
 import hashlib
 import hmac
-import json
 import re
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
-from typing import Any
 
 from airflow_handoff._schema import formats
-from airflow_handoff._text import decode_unpadded_base64
 from airflow_handoff.exceptions import HandoffError
+from airflow_handoff.hitl.delivery.encoding import decode_json, encode_json
 from airflow_handoff.hitl.question import Respondent
 
 #: Shorter keys are too easy to guess.
@@ -142,17 +139,3 @@ def _sign_body(key: str, body: str) -> str:
 
     signer = itsdangerous.Signer(key, salt=_SALT, key_derivation="hmac", digest_method=hashlib.sha256)
     return signer.sign(f"{compute_key_id(key)}.{body}").decode()
-
-
-def encode_json(value: object) -> str:
-    """Encode a value as URL-safe base64 JSON."""
-    text = json.dumps(value, separators=(",", ":"))
-    return base64.urlsafe_b64encode(text.encode()).decode().rstrip("=")
-
-
-def decode_json(text: str) -> Any:
-    """Decode the output of :func:`encode_json`.
-
-    :raises ValueError: If the input is malformed.
-    """
-    return json.loads(decode_unpadded_base64(text))

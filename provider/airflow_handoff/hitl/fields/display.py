@@ -8,6 +8,7 @@ from typing import Any
 from airflow_handoff.hitl.fields import rendering
 from airflow_handoff.hitl.fields.base import Formats
 from airflow_handoff.hitl.question import Vote
+from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.tables.correction import Change, Form, Redact, build_form_type, find_corrections
 
 __all__ = [
@@ -19,11 +20,6 @@ __all__ = [
     "get_default_values",
     "recover_original_values",
 ]
-
-
-def get_default_values(form: Form) -> dict[str, Any]:
-    """Return the values that a form is prefilled with."""
-    return {name: field.value for name, field in form.items() if field.has_default}
 
 
 def recover_original_values(form: Form, votes: Sequence[Vote]) -> dict[str, Any]:

@@ -10,13 +10,15 @@ from html import escape
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from airflow_handoff.hitl.question_parts import MAX_BODY_CHARS
+
 if TYPE_CHECKING:
     from markdown_it import MarkdownIt
     from markdown_it.token import Token
     from markdown_it.tree import SyntaxTreeNode
 
 #: Longer input is truncated before parsing.
-MAX_CHARS = 200_000
+MAX_CHARS = MAX_BODY_CHARS
 #: Wider tables are rendered one cell per line, because email and chat clients wrap long lines.
 MAX_TABLE_WIDTH_CHARS = 76
 _NUMBER = re.compile(r"[-+]?[\d.,' ]*\d")

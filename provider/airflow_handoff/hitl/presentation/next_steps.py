@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
-from airflow_handoff._text import format_count_with_noun
+from airflow_handoff._text import format_count_with_noun, shorten_text
 from airflow_handoff.hitl.guards.forecast import Forecast
 from airflow_handoff.hitl.policy import needed_approvals
 from airflow_handoff.hitl.question import APPROVE
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.values import shorten_text
 
 MAX_NAMED_TASKS = 3
 _MAX_DESCRIBED_OPTIONS = 3

@@ -11,6 +11,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
+from airflow_handoff._text import shorten_text
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import FieldType, Formats, rendering, resolve_schema_type
 from airflow_handoff.hitl.fields.base import to_text
@@ -22,7 +23,7 @@ from airflow_handoff.hitl.question import REJECT, Answer, FormField
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables.correction import MASK, Action, Correction
 from airflow_handoff.hitl.validation import MAX_REASONS, Refused
-from airflow_handoff.hitl.values import find_input_errors, shorten_text
+from airflow_handoff.hitl.values import find_input_errors
 
 CHANGES, EXCLUDED = PATCH_FIELDS
 MAX_REASON_CHARS = 500

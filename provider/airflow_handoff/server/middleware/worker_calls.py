@@ -21,8 +21,8 @@ from airflow_handoff._schema.keys import Call, XCom
 from airflow_handoff._store import attempts, audit_log, dags, notes, records
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.compat import settings
+from airflow_handoff.hitl.delivery.encoding import decode_json
 from airflow_handoff.hitl.delivery.revocations import decode_users_key
-from airflow_handoff.hitl.delivery.token import decode_json
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
 from airflow_handoff.server.pages.request import stages

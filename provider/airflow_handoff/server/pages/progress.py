@@ -13,8 +13,8 @@ from fastapi.routing import APIRouter
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import records
 from airflow_handoff._store.inbox import RequestFilters
+from airflow_handoff._text import shorten_text
 from airflow_handoff.hitl.delivery import links
-from airflow_handoff.hitl.values import shorten_text
 from airflow_handoff.server.caller import User
 from airflow_handoff.server.pages.html import build_page_url, get_base_path
 from airflow_handoff.server.services.lists import inbox

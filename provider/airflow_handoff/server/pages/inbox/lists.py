@@ -19,7 +19,7 @@ from starlette.responses import RedirectResponse
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._airflow.permissions import filter_permitted_dags
 from airflow_handoff._store.inbox import Order, RequestFilters
-from airflow_handoff._text import format_count_with_noun
+from airflow_handoff._text import format_count_with_noun, shorten_text
 from airflow_handoff.hitl.fields import Formats, resolve_field_type
 from airflow_handoff.hitl.presentation.markdown import render_preview
 from airflow_handoff.hitl.presentation.result import (
@@ -29,7 +29,6 @@ from airflow_handoff.hitl.presentation.result import (
     render_result,
 )
 from airflow_handoff.hitl.tables import authors
-from airflow_handoff.hitl.values import shorten_text
 from airflow_handoff.server.caller import Client, User
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Obstacle

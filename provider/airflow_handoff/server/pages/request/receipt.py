@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from airflow_handoff._store import records
+from airflow_handoff._text import shorten_text
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.numbers import format_count, format_row_count
 from airflow_handoff.hitl.question import APPROVE, REJECT, Respondent
 from airflow_handoff.hitl.tables.review import Patch, Review
-from airflow_handoff.hitl.values import shorten_text
 from airflow_handoff.server.pages.status import Status, classify_answer, describe_choice, read_status
 from airflow_handoff.server.pages.table import index, sums
 from airflow_handoff.server.services.answers.validation import Submission

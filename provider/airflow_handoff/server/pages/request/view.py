@@ -14,14 +14,13 @@ from pydantic_core import to_jsonable_python
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries
 from airflow_handoff._store import records
-from airflow_handoff._text import capitalize_first
+from airflow_handoff._text import capitalize_first, shorten_text
 from airflow_handoff.hitl.comments import choose_comment_box
 from airflow_handoff.hitl.delivery import links
 from airflow_handoff.hitl.fields import CANONICAL, Formats, display, rendering
 from airflow_handoff.hitl.presentation import deadlines
 from airflow_handoff.hitl.presentation.next_steps import Part, describe_forecasts
 from airflow_handoff.hitl.tables.review import Patch
-from airflow_handoff.hitl.values import shorten_text
 from airflow_handoff.hitl.verdict import Counted
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms, users

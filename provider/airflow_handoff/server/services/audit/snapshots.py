@@ -9,6 +9,7 @@ from typing import Any
 from airflow_handoff._schema.entries import AboutRequest, Answer, Snapshot, StoredFile, StoredTable, load_json
 from airflow_handoff._store import dags
 from airflow_handoff._store.records import RequestRecord, TaskKey
+from airflow_handoff._text import shorten_text
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.delivery import callback
 from airflow_handoff.hitl.export import AuditTable
@@ -19,7 +20,6 @@ from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.presentation.result import split_into_fields
 from airflow_handoff.hitl.question import COMMENT, FormField, Question, to_field_name
 from airflow_handoff.hitl.state import ShownResult, ShownTable
-from airflow_handoff.hitl.values import shorten_text
 from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.audit import masking
 
