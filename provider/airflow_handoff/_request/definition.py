@@ -23,6 +23,7 @@ class RequestArguments:
     :param policy: ``None`` if the first answer decides.
     :param distinct_from: The IDs of those tasks, each with whether only the same map index counts.
     :param routing: The arguments that say what an answer does to the downstream tasks.
+    :param enforced_names: The arguments that a cluster policy has set with ``set_argument``.
     :param empty_restrictions: The restrictions whose template has no value. No user is asked with one.
     :param read_result: Returns the result of ``@task.approval``, for ``approve_if``.
     """
@@ -49,6 +50,7 @@ class RequestArguments:
     do_xcom_push: bool
     routing: Mapping[str, Any]
     attachments: Any = None
+    enforced_names: tuple[str, ...] = ()
     empty_restrictions: frozenset[str] = frozenset()
     read_result: Callable[[], Any] | None = None
 

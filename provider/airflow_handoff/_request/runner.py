@@ -154,7 +154,12 @@ class RequestRunner:
         :param is_new_request: Whether the request has yet to open, so that ``approve_if`` applies.
         """
         self._has_fixed_deadline = arguments.parse_due_date(request_args.response_timeout) is not None
-        return opening.create_state(request_args, self.context, is_new_request=is_new_request)
+        try:
+            return opening.create_state(request_args, self.context, is_new_request=is_new_request)
+        except InvalidQuestion as error:
+            if names := request_args.enforced_names:  # The Dag's author cannot see these in the Dag.
+                error.args = (f"{error} A cluster policy has set {', '.join(names)} on this task.",)
+            raise
 
     def begin(self) -> Any:
         """Open the request, unless ``approve_if`` or recovered answers already decide it."""

@@ -213,7 +213,8 @@ def _find_assignee_problems(rules: Rules) -> list[str]:
         reasons = dict.fromkeys(exclusion.reason for exclusion in rules.excluded)
         return [f"all assignees are excluded: {'; '.join(reasons)}"]
     problems = []
-    excluded_ids = {exclusion.person.id for exclusion in rules.excluded}
+    listed_users = chain(rules.first, *(level.people for level in rules.levels))
+    excluded_ids = {user.id for user in listed_users if rules.excludes(user)}
     excluded_note = f" ({len(excluded_ids)} excluded)" if excluded_ids else ""
     for needed, noun in ((needed_approvals(rules), "approval"), (rules.required_rejections, "rejection")):
         if everyone and needed > len(everyone):

@@ -476,6 +476,7 @@ class HITLOperator(attributes.BaseHITLOperator):
             routing={
                 name: operator_args[name] for name in task_rules.ROUTING_ARGUMENTS if name in operator_args
             },
+            enforced_names=tuple(effective.get_enforced_arguments(self)),
             empty_restrictions=rendering.find_empty_restrictions(self, operator_args),
         )
 

@@ -101,6 +101,15 @@ def test_recipe_refuses_the_standard_operator(way):
         TASK_POLICY(build_payment(standard.ApprovalOperator, way))
 
 
+def test_error_names_what_the_cluster_policy_has_set(driver):
+    ask = build_task(APPROVAL, "argument", {"assigned_users": ["ada"]}, {}, tags=["payments"])
+    TASK_POLICY(ask)
+    driver.triggered_by = "rita"
+    message = str(driver.start(ask).error)
+    assert "cluster policy has set required_approvals, allow_self_approval" in message
+    assert "excluded" not in message  # The requester was not an assignee.
+
+
 def call_ask():
     decorators.ask("Pay?", assigned_users=["rita"], response_timeout=9 * HOUR)
 

@@ -101,6 +101,7 @@ def observe_effect(subject, way, setting, others, **dag_arguments):
     effect["stored"] = {name: value for name, value in outcome.handoff.items() if name not in TIMES}
     effect["row"] = supervisor.row.model_dump(exclude={"ti_id"})
     effect["summary"] = outcome.task.hitl_summary | {"timeout_datetime": None}
+    del effect["enforced_names"]  # Only errors mention them.
     del effect["defaults"], effect["options"]  # The stored state has them in one form.
     return effect
 
