@@ -48,12 +48,14 @@ def test_first_search_result(search_engine, query, page):
 
 
 def test_go_example_in_the_readme(tmp_path):
-    """The program works in a new starter project."""
+    """The task works in a new starter project."""
     available(lambda: tool("go"))
     handoff, project = [sys.executable, "-m", "airflow_handoff.cli"], tmp_path / "numbers"
     run([*handoff, "init", "go", "numbers"], tmp_path)
     (source,) = re.findall(r"```go\n(.*?)```", (ROOT / "README.md").read_text(encoding="utf-8"), re.S)
-    (project / "main.go").write_text(source)
+    main = (project / "main.go").read_text().partition("func main")[2]
+    header = 'package main\nimport "os"\nimport handoff "airflowhandoff"\n'
+    (project / "main.go").write_text(f"{header}{source}func main{main}")
     run(["go", "test", "."], project, CGO_ENABLED="0")
     run(["go", "build", "-o", "numbers", "."], project, CGO_ENABLED="0")
     arguments = ["--task", "numbers.double", "--xcom", "values=[1, 2, 3]", "--", "./numbers"]
