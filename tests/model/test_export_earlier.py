@@ -1,7 +1,7 @@
 """The audit log entries of every released format give the export that they always gave.
 
-``earlier_exports.json`` was recorded with commit 12108e0c. To record it again, put that commit's ``provider``
-directory on ``PYTHONPATH`` and set ``HANDOFF_RECORD=1``.
+``earlier_exports.json`` was recorded with commit 12108e0c, and for later releases with 9585d11d. To record it
+again, put that commit's ``provider`` directory on ``PYTHONPATH`` and set ``HANDOFF_RECORD=1``.
 """
 
 from __future__ import annotations
@@ -28,6 +28,8 @@ RELEASES = {
     "71488e8": "0.2.0",
     "698f95c9": "698f95c9-3.4",
     "12108e0c": "0.3.0",
+    "b09d3f48": "0.4.0",
+    "04a54b98": "0.5.0",
 }
 COLUMNS = ("run_id", "task_id", "map_index", "try_number", "event", "owner", "owner_display_name", "extra")
 

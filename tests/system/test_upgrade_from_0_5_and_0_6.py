@@ -1,4 +1,4 @@
-"""The requests, drafts and links of release 0.5.0 are finished by the current code."""
+"""The requests, drafts and links of releases 0.5.0 and 0.6.0 are finished by the current code."""
 
 from __future__ import annotations
 
@@ -9,16 +9,23 @@ from tests.system.pages import log_in
 from tests.system.restored import answer_by_link, database, store_draft, unpause
 from tests.system.table_steps import arrive
 from tests.upgrade_fixtures.v0_3_0.record import approve
-from tests.upgrade_fixtures.v0_5_0.record import TABLE_PAGE, build_stack
+from tests.upgrade_fixtures.v0_5_0.record import TABLE_PAGE
+from tests.upgrade_fixtures.v0_6_0.record import build_stack, decide_invoice
 
 pytestmark = pytest.mark.journey
 
 
+@pytest.fixture(scope="module", params=["0.6.0", pytest.param("0.5.0", marks=pytest.mark.full)])
+def release(request):
+    """The version that recorded the requests. CI has the latest one."""
+    return request.param
+
+
 @pytest.fixture(scope="module")
-def upgraded(tmp_path_factory):
+def upgraded(release, tmp_path_factory):
     """Airflow with the current code on the recorded database. The Dag ``woken`` stays paused."""
     folder = tmp_path_factory.mktemp("upgrade")
-    with database("0.5.0", folder) as url, build_stack(folder, url) as stack:
+    with database(release, folder) as url, build_stack(folder, url) as stack:
         stack.wait_dag("results")
         unpause(stack, "results")
         yield stack
@@ -32,11 +39,11 @@ def approve_and_describe(stack, task_id):
 
 
 @pytest.mark.needs("chromium", "chromedriver")
-def test_table_keeps_its_draft_other_fields_and_first_vote(upgraded):
+def test_table_keeps_its_draft_other_fields_and_first_vote(upgraded, release):
     """Ada had corrected A and excluded C. Grace's changes to A and B are restored, but not sent."""
     with Browser() as browser:
         log_in(browser, upgraded, "grace")
-        store_draft(browser, "v0_5_0")
+        store_draft(browser, "v" + release.replace(".", "_"))
         browser.open(upgraded.url + TABLE_PAGE)
         arrive(browser, "Your unsent changes were restored")
         form = browser.run("return Object.fromEntries(new FormData(document.forms.answer))")
@@ -77,3 +84,14 @@ def test_rejection_counts_for_a_task_that_a_reminder_had_woken(upgraded):
     assert upgraded.answer("woken", "open", "reminded", "Reject", user="ada").status_code == 200
     unpause(upgraded, "woken")
     upgraded.wait_tasks("woken", "open", {"reminded": "success", "pay": "skipped"}, timeout=300)
+
+
+def test_conversation_keeps_its_list_and_first_answer(upgraded, release):
+    """Ada had approved A, and B was open."""
+    if release == "0.5.0":
+        pytest.skip("This fixture has no such conversation.")
+    unpause(upgraded, "conversation")
+    decide_invoice(upgraded, "B", "Reject")
+    decide_invoice(upgraded, "C", "Approve")
+    upgraded.wait_tasks("conversation", "open", {"settle": "success"}, timeout=300)
+    assert upgraded.xcom("conversation", "open", "settle") == {"A": "Approve", "B": "Reject", "C": "Approve"}
