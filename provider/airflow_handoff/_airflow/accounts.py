@@ -286,12 +286,16 @@ def has_user_directory() -> bool:
     return _find_fab_base_class(type(_get_auth_manager())) is not None
 
 
+def is_keycloak() -> bool:
+    """Return whether the auth manager is Keycloak's, whose user IDs cannot be looked up by name."""
+    return any(
+        base.__module__.startswith(_KEYCLOAK_MODULE_PREFIX) for base in type(_get_auth_manager()).__mro__
+    )
+
+
 def ignores_case() -> bool:
     """Return whether users can log in with their username in any case, as with FAB and Keycloak."""
-    return any(
-        base.__module__.startswith((_FAB_MODULE_PREFIX, _KEYCLOAK_MODULE_PREFIX))
-        for base in type(_get_auth_manager()).__mro__
-    )
+    return has_user_directory() or is_keycloak()
 
 
 def ignores_case_on_worker() -> bool:

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from airflow.models.hitl import HITLDetail
     from sqlalchemy.orm import Session
 
-    from airflow_handoff._store.sql import AnyRow
+    from airflow_handoff._store.sql import AnyRow, AnySelect
 
 _REQUESTS_PER_BATCH = 200
 
@@ -147,35 +147,45 @@ def store_assignees(
         return True
 
 
-def convert_to_standard(
-    record: RequestRecord, kwargs: Any, defaults: Sequence[str] | None, deadline: datetime | None
-) -> bool:
-    """Convert a pending request for the standard provider. Return false if the request changed.
+@dataclass(frozen=True)
+class StandardRequest:
+    """A request as the standard provider stores it.
 
     :param kwargs: The serialized resume kwargs without Handoff's state.
     :param defaults: The options that Airflow chooses at *deadline*. If ``None``, the task fails then.
     """
+
+    kwargs: Any
+    params: dict[str, Any]
+    assignees: list[dict[str, str]]
+    defaults: Sequence[str] | None
+    deadline: datetime | None
+
+
+def convert_to_standard(record: RequestRecord, request: StandardRequest) -> bool:
+    """Convert a pending request for the standard provider. Return false if the request changed."""
     with create_session(scoped=False) as session:
         detail = lock_pending_request(session, record)
         task = session.get(TI, to_id_column_type(TI.id, record.ti_id))
         if detail is None or task is None:
             return False
-        # The standard operators would treat the comment as an unknown form field.
-        params = {name: field for name, field in (detail.params or {}).items() if name != "comment"}
-        detail.params = params
+        detail.params = request.params
+        detail.assignees = request.assignees
         # Airflow annotates this list as a dictionary.
-        detail.defaults = None if defaults is None else list(defaults)  # type: ignore[assignment]
+        detail.defaults = None if request.defaults is None else list(request.defaults)  # type: ignore[assignment]
         if task.trigger_id is not None and (trigger := session.get(Trigger, task.trigger_id)):
             trigger_kwargs = {
                 name: value
                 for name, value in trigger.kwargs.items()
                 if name in ("ti_id", "options", "multiple")
             }
-            trigger_kwargs.update(params=params, defaults=detail.defaults, timeout_datetime=deadline)
+            trigger_kwargs.update(
+                params=request.params, defaults=detail.defaults, timeout_datetime=request.deadline
+            )
             trigger.kwargs = trigger_kwargs
             trigger.classpath = "airflow.providers.standard.triggers.hitl.HITLTrigger"
-        trigger_timeout = deadline if HAS_AWAITING_INPUT else None
-        _store_kwargs(session, task.id, kwargs, trigger_timeout=trigger_timeout)
+        trigger_timeout = request.deadline if HAS_AWAITING_INPUT else None
+        _store_kwargs(session, task.id, request.kwargs, trigger_timeout=trigger_timeout)
         return True
 
 
@@ -405,8 +415,21 @@ def iter_pending_requests(
         texts = {json.dumps(name, ensure_ascii=escape) for name in assigned_to for escape in (True, False)}
         assignees = func.lower(cast(HITLDetail.assignees, Text))
         query = query.where(or_(*(assignees.contains(text.lower(), autoescape=True) for text in texts)))
+    return _iter_records(query)
+
+
+def iter_active_tasks() -> Iterator[RequestRecord]:
+    """Yield the tasks that may be opening a request, waiting for its answer, or processing that."""
+    from airflow.models.hitl import HITLDetail
+
+    has_asked = HITLDetail.ti_id.is_not(None) & TI.state.in_((*SUSPENDED_STATES, "scheduled", "queued"))
+    query = select(TI.id).outerjoin(HITLDetail, HITLDetail.ti_id == TI.id)
+    return _iter_records(query.where(has_asked | (TI.state == "running")))
+
+
+def _iter_records(id_query: AnySelect) -> Iterator[RequestRecord]:
     with create_session(scoped=False) as session:
-        ids = list(session.scalars(query))
+        ids = list(session.scalars(id_query))
     for start in range(0, len(ids), _REQUESTS_PER_BATCH):
         with create_session(scoped=False) as session:
             rows = session.execute(

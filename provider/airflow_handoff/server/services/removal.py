@@ -29,32 +29,14 @@ def to_standard(now: bool) -> None:
     with reserve_stdout() as out:
         from airflow_handoff._store import answers
         from airflow_handoff.exceptions import HandoffError
-        from airflow_handoff.hitl.policy import Rules
-        from airflow_handoff.hitl.state import RequestState
-        from airflow_handoff.server.services.request import StoredRequest
+        from airflow_handoff.server.services.migration import migrate_request
 
-        for record in answers.iter_pending_requests():
+        success_text = "migrated" if now else "can be migrated with --now"
+        for record in answers.iter_active_tasks():
             try:
-                request = StoredRequest.from_record(record)
+                if migrate_request(record, is_dry_run=not now):
+                    print(f"{record.task_key}: {success_text}", file=out)
             except HandoffError as error:
                 failure_count += 1
                 print(f"{record.task_key}: not migrated: {error}", file=out)
-                continue
-            if (state := request.state) is None:
-                continue  # Created by another provider.
-            if state.policy is not None and state.policy.model_copy(update={"first": ()}) != Rules():
-                problem = "it has a policy. Answer it first, or clear it after the switch."
-            elif state.callback is not None or (record.operator or "").startswith("@"):
-                problem = f"the standard provider has no {record.operator}. Answer it first."
-            elif not now:
-                print(f"{request.task_key}: can be migrated with --now", file=out)
-                continue
-            else:
-                kwargs = RequestState.remove_from_kwargs(record.next_kwargs)
-                if answers.convert_to_standard(record, kwargs, state.defaults, state.deadline):
-                    print(f"{request.task_key}: migrated", file=out)
-                    continue
-                problem = "the request has changed. Run the command again."
-            failure_count += 1
-            print(f"{request.task_key}: not migrated: {problem}", file=out)
     raise SystemExit(bool(failure_count))
