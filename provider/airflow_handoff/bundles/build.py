@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import subprocess
 import tempfile
 from collections.abc import Callable
@@ -55,6 +56,20 @@ def build_bundle(
         target = _choose_target(project, program, metadata, output)
         metadata = metadata.model_copy(update={"source": metadata.source or source.name})
         return pack_executable(program, target, metadata, source.read_bytes() if source.is_file() else b"")
+
+
+def find_conflicting_bundles(bundle: VerifiedBundle) -> list[Path]:
+    """Return the other bundles in the same directory that contain one of its Dags."""
+    neighbors = [
+        path for path in bundle.path.parent.iterdir() if path.is_file() and not path.samefile(bundle.path)
+    ]
+    conflicts = []
+    for path in sorted(neighbors):
+        with contextlib.suppress(BundleError):
+            other = read_executable(path)
+            if other is not None and other.metadata.dags.keys() & bundle.metadata.dags.keys():
+                conflicts.append(path)
+    return conflicts
 
 
 def _find_project_file(project: Path) -> Path:

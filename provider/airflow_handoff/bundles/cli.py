@@ -36,7 +36,12 @@ def bundle() -> None:
     metavar="OS/ARCH",
     help="The workers' platform, such as linux/arm64. Defaults to this machine's.",
 )
-@click.option("-o", "--output", metavar="PATH", help="The bundle file to write, or its directory.")
+@click.option(
+    "-o",
+    "--output",
+    metavar="PATH",
+    help="The bundle file to write, or its directory. A new directory must end with /.",
+)
 @json_option
 def build(directory: Path, platform: str | None, output: str | None, as_json: bool) -> None:
     """Build the project in DIRECTORY with go or cargo, run it to read its manifest, and pack it.
@@ -51,7 +56,7 @@ def build(directory: Path, platform: str | None, output: str | None, as_json: bo
       handoff bundle build sales --platform linux/arm64 -o /opt/airflow/bundles/
     """
     from airflow_handoff._platforms import normalize_platform, read_program_platform
-    from airflow_handoff.bundles.build import build_bundle
+    from airflow_handoff.bundles.build import build_bundle, find_conflicting_bundles
 
     if platform is not None:
         platform = normalize_platform(platform)
@@ -63,6 +68,8 @@ def build(directory: Path, platform: str | None, output: str | None, as_json: bo
     built = build_bundle(directory, platform, output_path, lambda step: click.echo(step, err=True))
     if built.metadata.defines_dags:
         _warn_about_extension(built.path)
+    for path in find_conflicting_bundles(built):
+        click.echo(f"Warning: {path} has the same Dag, so its tasks will fail; remove one bundle", err=True)
     built_platform = read_program_platform(built.path)
     dag_ids = list(built.metadata.dags)
     if as_json:
@@ -214,7 +221,8 @@ def list_(roots: tuple[Path, ...], as_json: bool) -> None:
     if as_json:
         click.echo(json.dumps(asdict(contents), default=str))
     else:
-        for row in contents.dags:
+        # A packed Python program is both an executable and a Python bundle.
+        for row in {(row.dag_id, row.paths): row for row in contents.dags}.values():
             locations = " and ".join(row.paths)
             if len(row.paths) > 1:
                 locations = f"CONFLICT, in more than one bundle: {locations}"

@@ -11,7 +11,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from airflow_handoff._platforms import get_host_platform
+from airflow_handoff._platforms import get_host_platform, read_program_platform
 from airflow_handoff.bundles.metadata import rejected
 from airflow_handoff.exceptions import BundleError
 from airflow_handoff.sdk_path import python_sdk_path
@@ -56,6 +56,9 @@ def compile_rust(project: Path, platform: str | None, scratch: Path) -> Path:
     command = ["cargo", "build", "--release", "--message-format=json-render-diagnostics"]
     variables = {}
     if platform == get_host_platform():
+        program = compile_rust(project, None, scratch)  # With --target, Cargo would not reuse this build.
+        if read_program_platform(program) == platform:
+            return program
         command += ["--target", _run_tool(["rustc", "--print", "host-tuple"], project).strip()]
     elif platform is not None:
         target = _find_rust_target(project, platform)
@@ -106,7 +109,8 @@ def pack_python(source: Path, scratch: Path) -> Path:
         raise rejected(
             source,
             f"{error.reason}. The bundle has only this file, so what it imports must be installed for that "
-            "interpreter, which AIRFLOW_HANDOFF_PYTHON selects",
+            "interpreter, which AIRFLOW_HANDOFF_PYTHON selects. For several files, pack a .pyz with "
+            "`python -m airflow_handoff_sdk.pack`",
         ) from error
     return bundle
 

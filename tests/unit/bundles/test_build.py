@@ -101,6 +101,15 @@ def test_output_never_replaces_a_source_file(create_project):
     assert read_executable(project / "deployed" / "my_sales").metadata.dags["my_sales"].tasks == ("double",)
 
 
+def test_second_bundle_of_a_dag_gets_a_warning(create_project):
+    """A Python bundle is named after its folder, which can be renamed."""
+    project = create_project("python")
+    assert "Warning" not in run_handoff("bundle", "build", project).output
+    renamed = project.rename(project.with_name("copy"))
+    assert "my_sales has the same Dag" in run_handoff("bundle", "build", renamed).output
+    assert run_handoff("bundle", "list", renamed / "bundles").output.count("CONFLICT") == 1
+
+
 def test_python_module_that_the_workers_would_lack_fails_the_build(create_project):
     """The bundle has only one file."""
     project = create_project("python")
