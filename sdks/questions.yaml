@@ -59,11 +59,12 @@ amount-changes: &amount
   reports: 1
 amount-changes-strict: {<<: *amount, strict: true, used: [], reports: 0, error: body}
 amount-changes-allowed: {<<: *amount, strict: false, reports: 0}
-strict-error-is-caught:
+strict-error-cannot-be-ignored:
   runs: [[A, B], [A, B], [N, B]]
   strict: true
   catches: true
-  used: [B]
+  used: []
+  error: body
 timestamp-is-reported-once:
   runs: [[at 9, B, C], [at 10, B, C], [at 11, B, C], [at 12, B, C]]
   used: [at 12, B, C]

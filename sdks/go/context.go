@@ -34,7 +34,7 @@ type Context struct {
 	effects              *effects
 	answers              []any // the answers that this try has received
 	replayedCount        int   // how many of them have been replayed
-	shiftError           error // set once a question has moved, after which no answer can be trusted
+	questionError        error // set if a changed question must fail the task, even if the function continues
 }
 
 // effects accumulates what the task has emitted and skipped.

@@ -58,8 +58,8 @@ func (c *Context) askQuestion(question Question, allowsRewording bool) (Answer, 
 	if len(question.Options) == 0 {
 		question.Options = []string{"OK"}
 	}
-	if c.shiftError != nil {
-		return Answer{}, c.shiftError
+	if c.questionError != nil {
+		return Answer{}, c.questionError
 	}
 	if c.replayedCount < len(c.answers) {
 		recorded, _ := c.answers[c.replayedCount].(object)

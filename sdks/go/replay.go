@@ -64,14 +64,15 @@ func (c *Context) checkQuestion(recorded object, question Question, allowsReword
 	heading := fmt.Sprintf("Question %d (%q) changed after it was asked", c.replayedCount, recorded["subject"])
 	for index, other := range c.answers {
 		if getContent(other)["digest"] == digest {
-			c.shiftError = Fail(fmt.Sprintf("%s: it now equals question %d, which would get the wrong answer. %s",
+			c.questionError = Fail(fmt.Sprintf("%s: it now equals question %d, which would get the wrong answer. %s",
 				heading, index+1, changeRemedy))
-			return c.shiftError
+			return c.questionError
 		}
 	}
 	change := describeChange(recorded, question)
 	if question.Strict {
-		return Fail(fmt.Sprintf("%s: %s. %s", heading, change, changeRemedy))
+		c.questionError = Fail(fmt.Sprintf("%s: %s. %s", heading, change, changeRemedy))
+		return c.questionError
 	}
 	if !question.AllowChanges && recorded["reported"] != true {
 		recorded["reported"] = true

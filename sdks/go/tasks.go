@@ -239,8 +239,8 @@ func callFunction(function Function, ctx *Context) (err error) {
 	if err != nil || parent.Err() != nil {
 		return err
 	}
-	if ctx.shiftError != nil { // the function has ignored it
-		return ctx.shiftError
+	if ctx.questionError != nil { // the function has ignored it
+		return ctx.questionError
 	}
 	return ctx.pushResult(result)
 }

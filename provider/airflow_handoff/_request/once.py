@@ -6,6 +6,7 @@ Airflow 3.3+ has a task state store. Older versions use the audit log, through t
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import hashlib
 import inspect
 import json
@@ -43,12 +44,7 @@ def compute_result(name: str, function: Callable[[], Any]) -> Any:
     if inspect.iscoroutine(value):
         value = _run_coroutine(name, value)
     lost_types: set[str] = set()
-
-    def convert_to_text(part: object) -> str:
-        lost_types.add(type(part).__name__)
-        return str(part)
-
-    result = to_jsonable_python(value, fallback=convert_to_text)
+    result = _convert_to_json(value, lost_types)
     if lost_types:
         log.warning(
             "once(%r) cannot store a value of type %s, and returns its text instead. To use the result, "
@@ -57,6 +53,22 @@ def compute_result(name: str, function: Callable[[], Any]) -> Any:
             " or ".join(sorted(lost_types)),
         )
     return result
+
+
+def _convert_to_json(value: object, lost_types: set[str]) -> Any:
+    """Convert a value, and collect the types of the parts that become text."""
+
+    def convert_to_text(part: object) -> str:
+        lost_types.add(type(part).__name__)
+        return str(part)
+
+    with contextlib.suppress(TypeError, UnicodeError):  # Pydantic raises these for NaT and binary data.
+        return to_jsonable_python(value, fallback=convert_to_text, inf_nan_mode="null")
+    if isinstance(value, Mapping):
+        return {str(key): _convert_to_json(item, lost_types) for key, item in value.items()}
+    if isinstance(value, (list, tuple)):
+        return [_convert_to_json(item, lost_types) for item in value]
+    return None if type(value).__name__ == "NaTType" else convert_to_text(value)
 
 
 def _run_coroutine(name: str, coroutine: Coroutine[Any, Any, Any]) -> Any:

@@ -69,7 +69,7 @@ class QuestionsChanged(HandoffError, AirflowFailException):
 
     def __init__(self, position: int, what: str) -> None:
         super().__init__(
-            f"Question {position} of this task changed after it was answered: {what} A function that "
+            f"Question {position} of this task changed after it was asked: {what} A function that "
             "calls ask() must ask the same questions in the same order on every run. "
             f"{_READ_DATA_ONCE} Clear the task to start over."
         )
@@ -119,7 +119,7 @@ class Conversation:
     :param finish_latest: Finishes the latest request, after its answer has passed validation.
     :param once_results: The results of :func:`once`, by name.
     :param used_once_names: The names that this replay has passed to :func:`once`.
-    :param shift_error: Set once a question has moved, after which no answer can be trusted.
+    :param failure: An error that fails the task even if the function catches it.
     """
 
     operator: AskingFunctionOperator
@@ -133,12 +133,12 @@ class Conversation:
     model: type[BaseModel] | None = None
     used_once_names: set[str] = field(default_factory=set)
     reported_mistakes: set[str] = field(default_factory=set)
-    shift_error: QuestionsChanged | None = None
+    failure: Exception | None = None
 
     def ask(self, name: str | None, question: Question, strict: bool | None) -> AskedAnswer:
         """Return the recorded answer, or suspend the task."""
-        if self.shift_error is not None:
-            raise self.shift_error
+        if self.failure is not None:
+            raise self.failure
         self.position += 1
         params = modelform.convert_form_to_params(question.form)
         self.model = _find_form_model(question.form)
@@ -171,16 +171,18 @@ class Conversation:
         """Raise :class:`QuestionsChanged` if the recorded answer must not apply to this question."""
         content_change = replay.describe_content_change(recorded, current)
         if content_change and (other_position := replay.find_position(self.answered, current)):
-            self.shift_error = QuestionsChanged(
+            self.failure = QuestionsChanged(
                 self.position,
                 f"it now has the subject and body of question {other_position}, {current['subject']!r}, "
-                "which would get the wrong answer.",
+                "which would get the wrong answer. If they differ only in a count or a time, give each its "
+                "own subject.",
             )
-            raise self.shift_error
+            raise self.failure
         if identity_change := replay.describe_identity_change(recorded, current):
             raise QuestionsChanged(self.position, identity_change)
         if content_change and strict:
-            raise QuestionsChanged(self.position, content_change)
+            self.failure = QuestionsChanged(self.position, content_change)
+            raise self.failure
         if content_change and strict is None and not recorded.get("is_change_reported"):
             self._report_change(content_change)
             recorded["is_change_reported"] = True
@@ -204,10 +206,11 @@ class Conversation:
         )
         plugin_calls.add_run_note(ti, escape_markdown(note))
 
-    def report_mistake(self, message: str, strict: bool | None) -> None:
-        """Log a probable mistake in the function, or fail the task if *strict* is true."""
-        if strict:
-            raise AirflowFailException(f"{message} This is an error because of strict=True.")
+    def report_mistake(self, message: str, strict: bool | None = None) -> None:
+        """Log a probable mistake in the function, or fail if the question or the task is strict."""
+        if strict or self.operator.strict:
+            self.failure = AirflowFailException(f"{message} This is an error because of strict=True.")
+            raise self.failure
         if message not in self.reported_mistakes:
             self.reported_mistakes.add(message)
             log.warning("%s", message)
@@ -218,8 +221,7 @@ class Conversation:
             self.report_mistake(
                 f"The name {name!r} was used again, but once() calls only the first function with a name. "
                 'In a loop, give each item its own name, as in once(f"pay {invoice_id}", ...). To use a '
-                "result twice, keep it in a variable.",
-                self.operator.strict,
+                "result twice, keep it in a variable."
             )
         if name not in self.once_results:
             call = partial(compute_result, name, function)
@@ -278,10 +280,10 @@ class Conversation:
         """Verify the replay after the function has returned.
 
         :raises NotAsking: If the function swallowed the exception that suspends the task.
-        :raises QuestionsChanged: If it asked fewer questions than before, or if one has moved.
+        :raises QuestionsChanged: If it asked fewer questions than before, or caught this error.
         """
-        if self.shift_error is not None:
-            raise self.shift_error
+        if self.failure is not None:
+            raise self.failure
         if self.suspended:
             raise NotAsking(
                 f"Question {self.position} was not asked because the function caught the exception that "

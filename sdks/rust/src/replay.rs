@@ -28,8 +28,8 @@ pub(crate) struct Comparison {
 pub(crate) struct Replay {
     answers: Vec<Value>,
     used: usize,
-    /// Set once a question has moved, after which no answer can be trusted.
-    shift_error: Option<String>,
+    /// Set if a changed question must fail the task, even if the function continues.
+    failure: Option<String>,
 }
 
 impl Replay {
@@ -44,9 +44,9 @@ impl Replay {
         Replay { answers, ..Default::default() }
     }
 
-    /// Fails if a question has moved to the position of another.
-    pub(crate) fn check_order(&self) -> TaskResult<()> {
-        match &self.shift_error {
+    /// Fails if a question has moved, or if a strict one has changed.
+    pub(crate) fn check_failure(&self) -> TaskResult<()> {
+        match &self.failure {
             Some(reason) => Err(TaskError::fail_without_retry(reason)),
             None => Ok(()),
         }
@@ -58,7 +58,7 @@ impl Replay {
         question: &CreateHITLDetailPayload,
         comparison: Comparison,
     ) -> TaskResult<Option<Value>> {
-        self.check_order()?;
+        self.check_failure()?;
         let index = self.used;
         let Some(answer) = self.answers.get(index) else { return Ok(None) };
         let earlier_subject = get_subject(answer);
@@ -91,15 +91,16 @@ impl Replay {
         let heading =
             format!("Question {} ({:?}) changed after it was asked", index + 1, get_subject(answer));
         if let Some(other_index) = self.answers.iter().position(has_same_digest) {
-            self.shift_error = Some(format!(
+            self.failure = Some(format!(
                 "{heading}: it now equals question {}, which would get the wrong answer. {REMEDY}",
                 other_index + 1
             ));
-            return self.check_order();
+            return self.check_failure();
         }
         let change = describe_change(answer, &question.subject, &content);
         if strict == Some(true) {
-            return Err(TaskError::fail_without_retry(format!("{heading}: {change}. {REMEDY}")));
+            self.failure = Some(format!("{heading}: {change}. {REMEDY}"));
+            return self.check_failure();
         }
         if strict.is_none() && answer.get("reported").is_none() {
             tracing::warn!(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import date
 from decimal import Decimal
 
+import pandas
 import pytest
 from dev.harness import build_event
 from pydantic import BaseModel, field_validator
@@ -130,6 +131,13 @@ def test_once_explains_how_to_avoid_a_nested_event_loop(driver):
     assert '"def" instead of "async def"' in str(AskingRun(driver, settle).outcome.error)
 
 
+@pytest.mark.compat
+def test_once_stores_the_missing_values_of_a_frame_as_none(driver):
+    frame = pandas.DataFrame({"due": pandas.to_datetime(["2027-01-05", None]), "amount": [None, 4.5]})
+    run = AskingRun(driver, lambda: repr(once("load", lambda: frame.to_dict("records"))))
+    assert run.result == repr([{"due": "2027-01-05T00:00:00", "amount": None}, {"due": None, "amount": 4.5}])
+
+
 def test_once_warns_about_a_value_that_becomes_text(driver, caplog):
     class Frame:
         def __str__(self):
@@ -146,7 +154,7 @@ def test_once_warns_about_a_value_that_becomes_text(driver, caplog):
         (lambda: [once("pay", name.lower) for name in "ABC"], ["a", "a", "a"], "its own name"),
         (lambda: "paid" if ask("Pay?", options=OPTIONS) else "kept", "paid", ".choice"),
         (lambda: [ask("Pay?", options=OPTIONS) == "Reject"], [False], ".choice"),
-        (lambda: [ask("Pay?", options=OPTIONS) != "Reject"], [True], ".choice"),
+        (lambda: [ask("Pay?", options=OPTIONS, strict=False) != "Reject"], [True], ".choice"),
         (lambda: ask("Pay?", options="Yes").choice, "s", "Pass a list"),
     ],
 )

@@ -43,8 +43,8 @@ def run_task(
         for key in context.startup["ti_context"].get("xcom_keys_to_clear") or ():
             context.xcom.delete(key)
         result = _call_function(context, task)
-        if context.replay.shift_error is not None:  # The function has caught it.
-            raise context.replay.shift_error
+        if context.replay.failure is not None:  # The function has caught it.
+            raise context.replay.failure
         if result is not None:
             context.xcom.push_result(result)
         return _build_success_message(context)

@@ -37,8 +37,8 @@ class Replay:
     def __init__(self, next_method: str | None, next_kwargs: Any) -> None:
         self.answers: list[dict[str, Any]] = []
         self.used = 0
-        #: Set once a question has moved, after which no answer can be trusted.
-        self.shift_error: Fail | None = None
+        #: Set if a changed question must fail the task, even if the function continues.
+        self.failure: Fail | None = None
         #: The name and arguments of the resume function that asked, if any.
         self.asking_function: tuple[str, dict[str, Any]] | None = None
         if next_method == ASK_METHOD and isinstance(next_kwargs, dict):
@@ -51,8 +51,8 @@ class Replay:
 
     def next(self, subject: str, content: dict[str, Any], strict: bool | None) -> dict[str, Any] | None:
         """Return the event of the next answer, or ``None`` if the question is new."""
-        if self.shift_error is not None:
-            raise self.shift_error
+        if self.failure is not None:
+            raise self.failure
         if self.used >= len(self.answers):
             return None
         answer = self.answers[self.used]
@@ -72,14 +72,15 @@ class Replay:
         heading = f"Question {self.used} ({answer['subject']!r}) changed after it was asked"
         for position, other in enumerate(self.answers, start=1):
             if (other.get("content") or {}).get("digest") == content["digest"]:
-                self.shift_error = Fail(
+                self.failure = Fail(
                     f"{heading}: it now equals question {position}, which would get the wrong answer. "
                     f"{_REMEDY}"
                 )
-                raise self.shift_error
+                raise self.failure
         change = "its body differs" if recorded["options"] == content["options"] else "its options differ"
         if strict:
-            raise Fail(f"{heading}: {change}. {_REMEDY}")
+            self.failure = Fail(f"{heading}: {change}. {_REMEDY}")
+            raise self.failure
         if strict is None and not answer.get("reported"):
             answer["reported"] = True
             logging.getLogger("airflow_handoff_sdk").warning(
