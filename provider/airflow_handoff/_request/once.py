@@ -58,17 +58,19 @@ def compute_result(name: str, function: Callable[[], Any]) -> Any:
 def _convert_to_json(value: object, lost_types: set[str]) -> Any:
     """Convert a value, and collect the types of the parts that become text."""
 
-    def convert_to_text(part: object) -> str:
+    def convert_other(part: Any) -> Any:
+        if type(part).__module__ == "numpy" and hasattr(part, "tolist") and part.dtype.kind in "biuf":
+            return part.tolist()  # The text "False" would be true.
         lost_types.add(type(part).__name__)
         return str(part)
 
     with contextlib.suppress(TypeError, UnicodeError):  # Pydantic raises these for NaT and binary data.
-        return to_jsonable_python(value, fallback=convert_to_text, inf_nan_mode="null")
+        return to_jsonable_python(value, fallback=convert_other, inf_nan_mode="null")
     if isinstance(value, Mapping):
         return {str(key): _convert_to_json(item, lost_types) for key, item in value.items()}
     if isinstance(value, (list, tuple)):
         return [_convert_to_json(item, lost_types) for item in value]
-    return None if type(value).__name__ == "NaTType" else convert_to_text(value)
+    return None if type(value).__name__ == "NaTType" else convert_other(value)
 
 
 def _run_coroutine(name: str, coroutine: Coroutine[Any, Any, Any]) -> Any:

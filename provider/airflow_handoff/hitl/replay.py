@@ -50,7 +50,21 @@ def serialize_progress(progress: Progress) -> dict[str, Any]:
     """
     answers = [record["answer"] for record in progress["answered"]]
     exact_copy = {"version": formats.CONVERSATION.version, "answers": answers, "done": progress["done"]}
-    return {**progress, _EXACT_COPY_KEY: json.dumps(exact_copy)}
+    return {
+        **progress,
+        "done": _quote_large_numbers(progress["done"]),
+        _EXACT_COPY_KEY: json.dumps(exact_copy),
+    }
+
+
+def _quote_large_numbers(value: Any) -> Any:
+    """PostgreSQL returns 1e22 as an integer, which Airflow cannot send to the resuming task."""
+    if isinstance(value, dict):
+        return {key: _quote_large_numbers(item) for key, item in value.items()}
+    if isinstance(value, list):
+        return [_quote_large_numbers(item) for item in value]
+    is_too_large = isinstance(value, (int, float)) and not -(2**63) <= value < 2**64
+    return str(value) if is_too_large else value
 
 
 def parse_progress(kwargs: Mapping[str, Any]) -> Progress:

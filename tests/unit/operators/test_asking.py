@@ -138,6 +138,19 @@ def test_once_stores_the_missing_values_of_a_frame_as_none(driver):
     assert run.result == repr([{"due": "2027-01-05T00:00:00", "amount": None}, {"due": None, "amount": 4.5}])
 
 
+def test_once_keeps_numpy_values_and_large_numbers(driver):
+    def settle():
+        counts = pandas.Series([1, 2])
+        values = once("load", lambda: [(counts > 5).any(), counts.sum(), 1e22])
+        ask("Pay?")
+        return repr(values)
+
+    run = AskingRun(driver, settle)
+    assert run.outcome.kwargs["done"]["load"][2] == "1e+22"  # As a number, it would break the resume.
+    run.answer()
+    assert run.result == "[False, 3, 1e+22]"
+
+
 def test_once_warns_about_a_value_that_becomes_text(driver, caplog):
     class Frame:
         def __str__(self):
