@@ -219,7 +219,7 @@ def test_automatic_approval_example(human, tmp_path):
     done = human.run(path)
     outcomes = [done.xcom("review", key="handoff", map_index=index)["outcome"] for index in (0, 1)]
     assert outcomes == ["approved_by_rule", "rejected"]
-    assert done.xcom("review", map_index=0) == 80
+    assert done.xcom("pay", map_index=0) == "80 EUR to Mira Holm"
 
 
 def test_llm_review_example(human: Human, tmp_path: Path) -> None:

@@ -82,6 +82,8 @@ def _create_bag(folder: Path) -> Any:
     class RecordingDagBag(DagBag):
         def __init__(self) -> None:
             super().__init__(dag_folder=folder, collect_dags=False)
+            if hasattr(self, "_importer_registry"):  # The shared importers cache the depth of tracebacks.
+                self._importer_registry = self._importer_registry.from_config()
             self.dag_errors: dict[str, list[str]] = {}
 
         def bag_dag(self, dag: DAG) -> None:

@@ -83,6 +83,12 @@ STARTS = {
     ),
     "parallel": ("ask, cfo, auto", {}, [follow("ask", "cfo"), APPROVED, TIMED_OUT], "starts"),
     "choice taken back": ("ask,", {}, [follow("ask", state="skipped", entries=MARK), UNASKED], "skipped"),
+    "choice taken back, old row": (
+        "ask,",
+        {},
+        [follow("ask", state="skipped", entries=MARK), TaskRecords("skipped", has_request=True)],
+        "skipped",
+    ),
     "skipped branch": ("ask,", {"rule": "none_failed"}, [UNASKED, UNASKED], "starts"),
     "superseded": ("ask,", {}, [follow("ask"), SUPERSEDED], "skipped"),
     "report of a superseded run": ("ask,", {"rule": "all_done"}, [follow("ask"), SUPERSEDED], "starts"),

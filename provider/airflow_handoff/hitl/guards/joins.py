@@ -125,10 +125,11 @@ class JoinCheck:
             if approval_id in branch.approvals
             for choice in self._list_choices(join, branch, index)
         )
-        bypassed_states = ("skipped",) if is_choice_revoked else ("skipped", NOT_ASKED)
+        if is_choice_revoked:  # Before Airflow 3.4, a cleared request keeps its row, as if it had asked.
+            return False
         # A request that a user has marked as skipped has the routing of a rejection.
         return all(
-            decision.state in bypassed_states and decision.routing is None
+            decision.state in ("skipped", NOT_ASKED) and decision.routing is None
             for decision in self._list_decisions(join, approval_id, index)
         )
 
