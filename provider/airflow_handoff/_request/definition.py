@@ -24,6 +24,7 @@ class RequestArguments:
     :param distinct_from: The IDs of those tasks, each with whether only the same map index counts.
     :param routing: The arguments that say what an answer does to the downstream tasks.
     :param enforced_names: The arguments that a cluster policy has set with ``set_argument``.
+    :param min_approvals: A lower limit for ``required_approvals``.
     :param empty_restrictions: The restrictions whose template has no value. No user is asked with one.
     :param read_result: Returns the result of ``@task.approval``, for ``approve_if``.
     """
@@ -51,6 +52,7 @@ class RequestArguments:
     routing: Mapping[str, Any]
     attachments: Any = None
     enforced_names: tuple[str, ...] = ()
+    min_approvals: int | None = None
     empty_restrictions: frozenset[str] = frozenset()
     read_result: Callable[[], Any] | None = None
 

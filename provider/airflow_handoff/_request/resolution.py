@@ -267,6 +267,8 @@ def resolve_policy(
     excluded = identities.add_case_variants(tuple(excluded), rules.named)
     rules = rules.model_copy(update={**settings, "excluded": excluded, "business_hours": hours})
     rules = _expand_all_approvals(rules, policy.fields)
+    if minimum := operator_args.get("min_approvals"):
+        rules = rules.model_copy(update={"required_approvals": max(rules.required_approvals, minimum)})
     if problems := _find_contradictions(rules, operator_args["kind"], operator_args):
         if rule_problems(rules) and not rule_problems(rules.model_copy(update={"excluded": ()})):
             raise TooManyExcluded(problems, rules)

@@ -86,17 +86,20 @@ def inherit_arguments(instance: BaseOperator) -> None:
     names = effective.list_argument_names(task.operator_class)
     assign_arguments(instance, {name: value for name, value in vars(task).items() if name in names})
     enforced = dict(effective.get_enforced_arguments(task))
-    if _would_lower_hidden_quorum(task, instance):
+    if isinstance(instance, BaseHITLOperator) and _may_lower_hidden_quorum(task, instance):
+        instance._update_execution(min_approvals=enforced["required_approvals"])
         enforced["required_approvals"] = effective.get_argument(instance, "required_approvals")
     _enforce_arguments(instance, enforced)
 
 
-def _would_lower_hidden_quorum(task: MappedOperator, instance: BaseOperator) -> bool:
-    """Return whether a subclass's constructor asks for more approvers than the cluster policy could see."""
+def _may_lower_hidden_quorum(task: MappedOperator, instance: BaseOperator) -> bool:
+    """Return whether a subclass's constructor may ask for more approvers than the cluster policy saw."""
     name = "required_approvals"
     enforced = effective.get_enforced_arguments(task).get(name)
     constructed = effective.get_argument(instance, name)
-    if not isinstance(enforced, int) or not isinstance(constructed, int) or constructed <= enforced:
+    if not isinstance(enforced, int) or constructed is None:
+        return False
+    if isinstance(constructed, int) and constructed <= enforced:
         return False
     visible = effective.read_mapped_arguments(task, [name]).get(name)
     return not isinstance(visible, effective.Expanded) and visible != constructed

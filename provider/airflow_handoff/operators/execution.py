@@ -17,6 +17,7 @@ class Execution:
 
     :param empty_arguments: The restrictions that have rendered as ``None`` or are undefined.
     :param enforced_arguments: The rendered values from ``set_argument``.
+    :param min_approvals: A cluster policy's quorum, if a mapped subclass keeps one that may be higher.
     :param resumed_state: The state from the resume kwargs, or that of a recovered answer.
     :param replayed_arguments: The arguments of the runner that has recovered that answer.
     :param skips_tasks: Whether a decision skips tasks. It does not if a subclass bypasses
@@ -26,6 +27,7 @@ class Execution:
 
     empty_arguments: frozenset[str] = frozenset()
     enforced_arguments: Mapping[str, object] | None = None
+    min_approvals: int | None = None
     resumed_state: RequestState | None = None
     replayed_arguments: RequestArguments | None = None
     skips_tasks: bool = False

@@ -477,6 +477,7 @@ class HITLOperator(attributes.BaseHITLOperator):
                 name: operator_args[name] for name in task_rules.ROUTING_ARGUMENTS if name in operator_args
             },
             enforced_names=tuple(effective.get_enforced_arguments(self)),
+            min_approvals=self._execution.min_approvals,
             empty_restrictions=rendering.find_empty_restrictions(self, operator_args),
         )
 

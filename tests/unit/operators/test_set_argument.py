@@ -101,6 +101,17 @@ def test_recipe_refuses_the_standard_operator(way):
         TASK_POLICY(build_payment(standard.ApprovalOperator, way))
 
 
+@pytest.mark.parametrize(("quorum", "expected"), [("all", 3), ("{{ 3 }}", 3), ("{{ 1 }}", 2), (1, 2)])
+def test_recipe_is_a_minimum_for_the_quorum_of_a_mapped_subclass(quorum, expected):
+    class BoardApproval(ApprovalOperator):
+        def __init__(self, **kwargs):
+            super().__init__(required_approvals=quorum, assigned_users=["ada", "bob", "cleo"], **kwargs)
+
+    ask = build_payment(BoardApproval, "mapped argument")
+    TASK_POLICY(ask)
+    assert start(ask)[0].handoff["policy"]["required_approvals"] == expected
+
+
 def test_error_names_what_the_cluster_policy_has_set(driver):
     ask = build_task(APPROVAL, "argument", {"assigned_users": ["ada"]}, {}, tags=["payments"])
     TASK_POLICY(ask)
