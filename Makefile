@@ -190,14 +190,43 @@ $(OLDER_PARTS): older-%: $(VERSION_ENVS) .venv-%-fab/ready
 other-databases: $(VERSION_ENVS) $(FAB_ENV) install-mysql ## Test the differences and the journeys on SQLite and MySQL
 	@HANDOFF_DATABASE=mysql $(FAB_BIN)/python $(PYTEST) -m "sql or compat" tests/model
 	@HANDOFF_DATABASE=sqlite $(FAB_BIN)/python $(PYTEST) -m "sql or compat" tests/model
-	@HANDOFF_DATABASE=sqlite $(BIN)/python $(PYTEST) -m "shared and slow" tests/system
+	@HANDOFF_DATABASE=sqlite $(BIN)/python $(PYTEST) -m "shared and (slow or database)" tests/system
 
 celery: $(DEV_ENV) ## Run the journeys with CeleryExecutor
 	@HANDOFF_DATABASE=postgresql HANDOFF_EXECUTOR=CeleryExecutor HANDOFF_VERSIONS=$(NEWEST) \
 		$(BIN)/python $(PYTEST) $(JOURNEYS) tests/system
 
+# These tests choose their own database and executor.
+EXECUTOR_TESTS := $(wildcard tests/system/test_kubernetes*.py) tests/system/test_edge.py
+UPGRADE_TESTS := $(wildcard tests/system/test_upgrade_*.py)
+SEPARATE_TESTS := $(EXECUTOR_TESTS) $(UPGRADE_TESTS) tests/system/test_managed.py
+
 newest-deployments: $(ALL_ENVS) executors install-mysql
 	@$(BIN)/python $(PYTEST) -m "not shared and not older" $(SEPARATE_TESTS:%=--ignore=%) tests/system
+
+full-executors: $(DEV_ENV) executors ## Test KubernetesExecutor and EdgeExecutor
+	@$(BIN)/python $(PYTEST) $(EXECUTOR_TESTS)
+
+full-upgrades: $(ALL_ENVS) ## Finish the requests that earlier releases have stored
+	@$(BIN)/python $(PYTEST) $(UPGRADE_TESTS)
+
+browsers: $(FAB_ENV) ## Run the generated test of the pages in Chromium, WebKit and Firefox
+	@scripts/install-geckodriver.sh
+	@PATH="$$PATH:$$PWD/.tools/geckodriver/bin" $(FAB_BIN)/python $(PYTEST) tests/model/browser
+
+# Airflow 3.3.1 is also the patch release on which the guards need a workaround.
+managed: $(DEV_ENV) .venv-3.3.1-fab/ready ## Test a configuration like Amazon MWAA's, behind nginx
+	@.venv-3.3.1-fab/bin/python $(PYTEST) tests/model/test_refusals.py
+	@$(BIN)/python $(PYTEST) tests/system/test_managed.py
+
+newcomer: ## Run make demo and make test in an archive, as an ordinary user, on the newest Python
+	@"$(PYTHON)" scripts/newcomer.py
+
+patch-releases: ## Run one journey on every release of Airflow, and record the results (ARGS="--help")
+	@"$(PYTHON)" scripts/other_airflows.py $(ARGS)
+
+release: $(DEV_ENV) ## Build dist/ and test it with the oldest and latest Airflow
+	@$(BIN)/python scripts/release.py $(if $(GO_MODULE),--go-module $(GO_MODULE))
 
 .PHONY: older $(OLDER_PARTS) other-databases celery newest-deployments
 
@@ -229,10 +258,6 @@ full-model-$(OLDEST) full-model-$(NEWEST): DATABASE = postgresql
 $(FULL_MODEL): full-model-%: .venv-%-fab/ready
 	@HANDOFF_DATABASE=$(DATABASE) .venv-$*-fab/bin/python $(PYTEST) tests/model --ignore tests/model/browser
 
-browsers: $(FAB_ENV) ## Run the generated test of the pages in Chromium, WebKit and Firefox
-	@scripts/install-geckodriver.sh
-	@PATH="$$PATH:$$PWD/.tools/geckodriver/bin" $(FAB_BIN)/python $(PYTEST) tests/model/browser
-
 full-system: $(FULL_SYSTEM) ## Run the system tests on each database and executor
 
 # These targets run in parallel, and must not rebuild the programs that another is running.
@@ -250,38 +275,16 @@ full-celery: $(DEV_ENV)
 	@HANDOFF_DATABASE=postgresql HANDOFF_EXECUTOR=CeleryExecutor \
 		$(BIN)/python $(PYTEST) -m "portable and not older" tests/system
 
-# These tests choose their own database and executor.
-EXECUTOR_TESTS := $(wildcard tests/system/test_kubernetes*.py) tests/system/test_edge.py
-UPGRADE_TESTS := $(wildcard tests/system/test_upgrade_*.py)
-SEPARATE_TESTS := $(EXECUTOR_TESTS) $(UPGRADE_TESTS) tests/system/test_managed.py
-
 full-deployments: $(ALL_ENVS) executors install-mysql ## Run the system tests that start their own deployment
 	@$(BIN)/python $(PYTEST) -m "not shared" $(SEPARATE_TESTS:%=--ignore=%) tests/system
 
-full-executors: $(DEV_ENV) executors ## Test KubernetesExecutor and EdgeExecutor
-	@$(BIN)/python $(PYTEST) $(EXECUTOR_TESTS)
-
-full-upgrades: $(ALL_ENVS) ## Finish the requests that earlier releases have stored
-	@$(BIN)/python $(PYTEST) $(UPGRADE_TESTS)
-
 mysql: $(FAB_ENV) install-mysql ## Run the model-based tests on MySQL
 	@HANDOFF_DATABASE=mysql $(FAB_BIN)/python $(PYTEST) tests/model --ignore tests/model/browser
-
-# Airflow 3.3.1 is also the patch release on which the guards need a workaround.
-managed: $(DEV_ENV) .venv-3.3.1-fab/ready ## Test a configuration like Amazon MWAA's, behind nginx
-	@.venv-3.3.1-fab/bin/python $(PYTEST) tests/model/test_refusals.py
-	@$(BIN)/python $(PYTEST) tests/system/test_managed.py
-
-newcomer: ## Run make demo and make test in an archive, as an ordinary user, on the newest Python
-	@"$(PYTHON)" scripts/newcomer.py
 
 .PHONY: test-full test-matrix $(RECORDED_PARTS) test-summary full-unit $(FULL_UNIT) $(FULL_INPROCESS) $(FULL_FAB) full-model $(FULL_MODEL) full-system \
 	full-postgresql $(FULL_SYSTEM) $(FULL_DEPLOYMENTS) mysql managed browsers newcomer
 
 # -- Other checks
-
-patch-releases: ## Run one journey on every release of Airflow, and record the results (ARGS="--help")
-	@"$(PYTHON)" scripts/other_airflows.py $(ARGS)
 
 test-newest: ## Test the newest Airflow on the index, even a pre-release, without constraints
 	@"$(PYTHON)" scripts/other_airflows.py newest
@@ -312,13 +315,10 @@ chaos: $(DEV_ENV) ## Kill components at random while requests run (ARGS="--help"
 
 .PHONY: patch-releases test-newest test-language coverage model-long compare model-mutations chaos
 
-# -- Documentation, releases and benchmarks
+# -- Documentation and benchmarks
 
 docs: $(DEV_ENV) ## Build docs/_build/html; warnings are errors
 	@$(BIN)/python -m sphinx -W --keep-going -q -b html docs docs/_build/html
-
-release: $(DEV_ENV) ## Build dist/ and test it with the oldest and latest Airflow
-	@$(BIN)/python scripts/release.py $(if $(GO_MODULE),--go-module $(GO_MODULE))
 
 check-tag: # Fails unless the commit has the tag of the next release.
 	@"$(PYTHON)" -c "from scripts.version import NEXT, version; \

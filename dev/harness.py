@@ -37,6 +37,8 @@ class SupervisorDouble:
     xcoms: dict[tuple[str, int, str], Any] = field(default_factory=dict)
     messages: list[Any] = field(default_factory=list)
     variables: dict[str, str] = field(default_factory=dict)
+    #: The states of the task instances that have not succeeded, by task and map index.
+    states: dict[tuple[str, int], str | None] = field(default_factory=dict)
 
     def send(self, msg: Any) -> Any:
         """Handle a message from the task."""
@@ -101,7 +103,10 @@ class SupervisorDouble:
 
     def _GetTaskStates(self, msg: Any) -> Any:
         (task,) = msg.task_ids
-        states = {f"{task}_{index}": "success" for index in range(self.counts.get(task, 1))}
+        states = {
+            f"{task}_{index}": self.states.get((task, index), "success")
+            for index in range(self.counts.get(task, 1))
+        }
         return comms.TaskStatesResult(task_states={msg.run_ids[0]: states})
 
     def list_messages(self, kind: str) -> list[Any]:

@@ -248,22 +248,21 @@ MUTATIONS |= {name: (pattern, replacement) for name, (pattern, replacement, _) i
 
 _RULES = ("tests/unit/operators/test_rules.py", "tests/unit/operators/test_policy.py")
 _OPERATORS = ("tests/unit/operators/test_hitl.py",)
-_ORDER = ("tests/model/test_answer_order.py", "-k")
+_VOTES = ("tests/unit/server/services/answers/test_voting.py", "-k")
 #: CI runs only a few histories. These tests notice the same mutations there; the default is ``_RULES``.
 CI_TESTS = {
     "changed-result-released": ("tests/unit/operators/test_held.py",),
-    "user-may-mark-success": ("tests/model/test_refusals.py",),
+    "user-may-mark-success": ("tests/unit/server/middleware/test_marks.py",),
     "records-unprotected": ("tests/model/test_protected_records.py",),
-    "summary-counts-void-outcomes": ("tests/model/test_summaries.py", "-k", "before_a_clear"),
     "partial-clear-allowed": _TABLES,
     "start-ignores-pending": _TABLES,
     "start-ignores-indirect-approvals": _TABLES,
     "start-needs-every-parent": _TABLES,
     "retry-taken-for-clear": ("tests/model/test_recovery.py", "-k", "worker_is_killed"),
-    "answer-refused-while-counting": (*_ORDER, "overtake"),
-    "tickets-ignored": (*_ORDER, "overtake"),
-    "late-answer-accepted": (*_ORDER, "late_vote_is_refused"),
-    "timeout-ignores-tickets": (*_ORDER, "however_late"),
+    "answer-refused-while-counting": (*_VOTES, "second_vote_waits"),
+    "tickets-ignored": (*_VOTES, "ticket"),
+    "late-answer-accepted": ("tests/unit/server/services/answers/test_answer.py", "-k", "late_answer"),
+    "timeout-ignores-tickets": ("tests/model/test_answer_order.py", "-k", "however_late"),
     "timeout-overrules-users": ("tests/model/test_woken_tasks.py", "-k", "does_not_approve"),
     "majority-is-one": _TABLES,
     "rejection-skips-first-index": _OPERATORS,

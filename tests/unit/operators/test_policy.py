@@ -733,6 +733,27 @@ def test_a_summary_decides_by_count(driver: Driver, require: Any, outcomes: str,
     assert (skipped or {}).get("skipped") == (["publish"] if outcome == "rejected" else None)
 
 
+@pytest.mark.parametrize(
+    ("outcome", "state", "counts"),
+    [
+        ("approved", "success", (1, 0)),
+        ("approved", "failed", (0, 0)),
+        ("approved", "skipped", (0, 0)),
+        ("approved", None, (0, 0)),
+        ("rejected", "failed", (0, 1)),
+        ("rejected", "skipped", (0, 0)),
+    ],
+)
+def test_a_summary_counts_an_outcome_only_if_its_state_agrees(driver, outcome, state, counts):
+    """The XCom outlives a mark."""
+    _, summary = summed()
+    driver.supervisor.states["ask", 0] = state
+    driver.supervisor.xcoms["ask", 0, "handoff"] = {"outcome": outcome}
+    driver.start(summary)
+    result = driver.supervisor.xcom("sum")
+    assert (result["approved"], result["rejected"]) == counts
+
+
 def test_summary_can_fail_and_needs_at_least_one_approval(driver: Driver) -> None:
     """There was no approval at all."""
     _, summary = summed(require="all", on_reject="fail")
