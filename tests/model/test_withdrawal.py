@@ -54,6 +54,7 @@ def test_a_woken_task_is_withdrawn(airflow, run, cause, state, is_paused):
     page = read_page(run)
     assert "rita withdrew this request" in page
     assert "tried to" not in page
+    assert "failed before processing" not in page
 
 
 def test_no_default_applies_if_the_task_loses_the_withdrawal(airflow, run):

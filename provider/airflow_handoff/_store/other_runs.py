@@ -8,7 +8,6 @@ from airflow.models.dagrun import DagRun
 from airflow.models.taskinstance import TaskInstance as TI
 from airflow.utils.session import create_session
 from sqlalchemy import select
-from sqlalchemy.orm import aliased
 
 from airflow_handoff._store.records import (
     RequestRecord,
@@ -27,26 +26,24 @@ def read_task_instances(
 
     Runs are ordered by ``run_after``.
     """
-    run = aliased(DagRun)
     with create_session(scoped=False) as session:
         own_run = session.execute(
             select(DagRun.run_after, DagRun.id).filter_by(dag_id=record.dag_id, run_id=record.run_id)
         ).one()
-        is_newer = (run.run_after > own_run.run_after) | (
-            (run.run_after == own_run.run_after) & (run.id > own_run.id)
+        is_newer = (DagRun.run_after > own_run.run_after) | (
+            (DagRun.run_after == own_run.run_after) & (DagRun.id > own_run.id)
         )
         is_wanted = is_newer if newer else ~is_newer
         query = (
             select_request_columns()
-            .join(run, (run.dag_id == TI.dag_id) & (run.run_id == TI.run_id))
             .where(
                 TI.dag_id == record.dag_id,
                 TI.task_id == record.task_id,
                 build_map_index_column() == record.map_index,
             )
-            .where(TI.state.in_(states), run.id != own_run.id, is_wanted)
+            .where(TI.state.in_(states), DagRun.id != own_run.id, is_wanted)
         )
         if HAS_PARTITIONS:
-            query = query.where(run.partition_key == record.partition_key)  # None becomes IS NULL.
-        query = sort_query(query, run.run_after.desc(), run.id.desc())
+            query = query.where(DagRun.partition_key == record.partition_key)  # None becomes IS NULL.
+        query = sort_query(query, DagRun.run_after.desc(), DagRun.id.desc())
         return [parse_request_record(row) for row in session.execute(query.limit(limit))]

@@ -30,8 +30,10 @@ def format_run_name(record: RequestRecord, formats: Formats) -> str:
         noun += f" {record.run_id}"
     local = record.run_after.astimezone(formats.zone)
     locale = formats.locale or "en"
-    is_this_year = local.year == datetime.now(formats.zone).year
-    day = format_skeleton("MMMd" if is_this_year else "yMMMd", local, locale=locale)
     # Users can trigger several runs in one minute.
     time = format_time(local.time(), "medium" if local.second else "short", locale=locale)
+    today = datetime.now(formats.zone).date()
+    if local.date() == today:
+        return f"{noun} of {time}"
+    day = format_skeleton("MMMd" if local.year == today.year else "yMMMd", local, locale=locale)
     return f"{noun} of {day}, {time}"

@@ -227,7 +227,7 @@ def describe_task_result(request: StoredRequest, outcome: Outcome | None) -> str
         return result
     if has_failed and not (record.row and record.row.responded_at):
         return f"{attempt} failed"
-    if has_failed and _is_handoff_task(request):
+    if has_failed and _is_handoff_task(request) and not withdrawal.read_withdrawal_message(request):
         return f"{attempt} failed before processing the answer"
     return ""
 

@@ -134,7 +134,7 @@ def _check_later_tasks(outlook: Outlook) -> Obstacle | None:
     else:
         detail += "the run has already skipped that work."
         remedy = "The Dag's owner can clear those tasks."
-    remedy += " The request can still be answered."
+    remedy += " An answer is still accepted, and stands unless this task is cleared too."
     return Obstacle(code="work_blocked", title="Later tasks cannot run", detail=detail, remedy=remedy)
 
 

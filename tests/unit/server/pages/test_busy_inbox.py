@@ -105,6 +105,7 @@ async def test_a_paused_dag_is_named_and_the_timeline_has_who_tried_to_answer(ap
     assert "No further answer can be saved" in text
     assert "Withdraw this request" in text
     assert "can be reassigned once its Dag is unpaused" in text
+    assert "If you answer" not in await read_page(api, dag_id, "viewer")
     rows.change_dag(dag_id, is_paused=False)
     rows.count_vote(dag_id, "run", "ask")
     assert "bob tried to answer" in await read_page(api, dag_id)
@@ -168,13 +169,14 @@ async def test_an_open_list_changes_after_a_reassignment(api, dag_id):
     assert version not in (await open_url(api, "/handoff/inbox?view=all")).text
 
 
-async def test_a_password_is_masked_unless_the_user_can_edit_it(api, dag_id):
-    field = FormField("password", {"type": "string"}, has_default=True, value="hunter-one")
-    ask(dag_id, "ask", form={"password": field})
+@pytest.mark.parametrize(("name", "schema"), [("password", {}), ("pin", {"format": "password"})])
+async def test_a_password_is_masked_unless_the_user_can_edit_it(api, dag_id, name, schema):
+    field = FormField(name, {"type": "string", **schema}, has_default=True, value="hunter-one")
+    ask(dag_id, "ask", form={name: field})
     url = f"/handoff/answer?dag_id={dag_id}&run_id=run&task_id=ask"
     assert "hunter" not in (await open_url(api, "/handoff/inbox")).text
     assert "hunter" not in (await open_url(api, url, "viewer")).text
-    assert (await api.patch(dag_id, "ask", ["Approve"], {"password": "hunter-two"})).is_success
+    assert (await api.patch(dag_id, "ask", ["Approve"], {name: "hunter-two"})).is_success
     assert "hunter" not in (await open_url(api, url)).text
     rows.change_task(dag_id, "run", "ask", state="success", next_kwargs=None)
     assert "hunter" not in (await open_url(api, url)).text

@@ -402,10 +402,11 @@ def _build_preview(request: StoredRequest, formats: Formats) -> str:
     if not is_outdated:
         parts.append(render_preview(text[: batch.MAX_SOURCE_CHARS]))
     result_fields = get_correction_field_names(state) if state and result and not result.is_outdated else ()
+    mask_secrets = masking.build_form_masker(question.form, result)
     for name, field in question.form.items():
         if name not in result_fields and isinstance(field.value, str | int | float) and field.value != "":
             kind = resolve_field_type(field)
-            value = masking.mask_cell(name, field.value, result.not_secret if result else ())
+            value = mask_secrets({name: field.value})[name]
             parts.append(f"{kind.format_label(name)}: {kind.format_for_display(value, formats)}")
     return shorten_text(" · ".join(filter(None, parts)), batch.MAX_BODY_CHARS)
 

@@ -44,7 +44,7 @@ def describe_values(
     """
     defaults = display.get_default_values(form)
     values = {**defaults, **entered}
-    masked_values = masking.mask_values(values)
+    masked_values = masking.build_form_masker(form)(values)
     replaced, filled, unchanged = [], [], []
     for name, field in form.items():
         value = values.get(name)

@@ -72,7 +72,7 @@ def build_content(
     }
     page: dict[str, Any] = {"submitted": ""}
     if not is_pending:
-        masked_values = masking.build_result_masker(state.result if state else None)(listed_values)
+        masked_values = masking.build_form_masker(form, state.result if state else None)(listed_values)
         page["submitted"] = render_markdown(
             display.format_as_markdown(form, masked_values, formats, numbered=True)
         )
@@ -89,7 +89,8 @@ def build_content(
 def list_secret_fields(request: StoredRequest) -> list[str]:
     """Return the form fields whose current value has a secret."""
     values = display.get_default_values(request.question.form)
-    masked_values = masking.build_result_masker(request.state.result if request.state else None)(values)
+    shown_result = request.state.result if request.state else None
+    masked_values = masking.build_form_masker(request.question.form, shown_result)(values)
     return [name for name, value in values.items() if value and masked_values[name] != value]
 
 

@@ -411,7 +411,7 @@ def _build_change_describer(
     read_table = functools.cache(lambda: load_table(request.record, table) if table else None)
     form = request.question.form if request.record.row else {}
     result = request.state.result if request.state else None
-    redact = masking.build_result_masker(result)
+    redact = masking.build_form_masker(form, result)
 
     def describe_changes(changed_fields: Mapping[str, Any]) -> list[display.Change]:
         before = {name: pair[0] for name, pair in changed_fields.items()}

@@ -117,7 +117,8 @@ def build_page(
         page |= _build_input_content(page, user, formats, form_data, error)
         page["masked_fields"] = content.list_secret_fields(request) if page["read_only"] else []
         page["enter_submits"] = _has_single_input_and_button(page)
-        page["next_steps"] = [] if page["read_only"] else _describe_next_steps(request, outlook)
+        can_continue = not (page["read_only"] or request.is_dag_paused)
+        page["next_steps"] = _describe_next_steps(request, outlook) if can_continue else []
     else:
         page |= _build_closed_status(request, status, names)
         page |= _build_answered_table(page, files, formats, form_data or forms.FormData())

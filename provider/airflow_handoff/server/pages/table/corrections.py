@@ -23,7 +23,9 @@ def describe_pending_corrections(user_input: FormInput, user: Respondent) -> dic
     formats = user_input.form.formats
     if state is None:
         return {"corrections": [], "row_changes": [], "marked": set()}
-    form_corrections = authors.list_form_corrections(state, masking.build_result_masker(state.result))
+    form_corrections = authors.list_form_corrections(
+        state, masking.build_form_masker(state.question.form, state.result)
+    )
     groups = []
     if user_input.table:
         review = user_input.table.review
