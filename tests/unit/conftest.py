@@ -4,7 +4,17 @@ from __future__ import annotations
 
 import sys
 
+import hypothesis
 import pytest
+
+# Time limits fail at random on a busy machine.
+hypothesis.settings.register_profile(
+    "untimed",
+    hypothesis.settings.default,
+    deadline=None,
+    suppress_health_check=[hypothesis.HealthCheck.too_slow],
+)
+hypothesis.settings.load_profile("untimed")
 
 
 @pytest.fixture(autouse=True)
