@@ -159,7 +159,7 @@ def _threshold(make):
     yield _work(make, "total")
     kind, result = make.draw(
         (
-            *[("choice", chosen) for chosen in ("ask", "ask", "auto", ["ask", "auto"], None)],
+            *[("choice", chosen) for chosen in ("ask", "ask", "auto", ("ask", "auto"), None)],
             ("gate", True),
             ("gate", False),
         )
