@@ -177,6 +177,8 @@ def test_documented_dags_run(human: Human, tmp_path: Path) -> None:
     human.will("draft", "Approve", form={"amount": 400})
     human.will("plan", "sea")
     human.will("plan", "OK", form={"nights": 2})
+    human.will("settle", "Approve")
+    human.will("settle", "Reject")
     values = []
     for number, text in enumerate(dags_of("hitl/decorators.md")):
         path = tmp_path / f"flow_{number}.py"
