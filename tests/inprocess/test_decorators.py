@@ -408,7 +408,7 @@ def test_changed_sequence_reports_the_difference(human: Human) -> None:
     run = human.run(flow)
     error = run.errors["talk"]
     assert isinstance(error, QuestionsChanged)
-    assert "'Question 1?' and is 'Question 2?'" in str(error)
+    assert "'Question 1?' to 'Question 2?'" in str(error)
     assert run.tries("talk") == 1
 
 
@@ -416,8 +416,8 @@ def test_changed_sequence_reports_the_difference(human: Human) -> None:
     ("again", "notified"),
     [
         (lambda: None, "Question 1 .* 'Which\\?' is no longer asked"),
-        (lambda: ask("Which?", options=["a", "c"]), "its options was"),
-        (lambda: ask("Which?", options=["a", "b"], form={"n": 1}), "its fields was"),
+        (lambda: ask("Which?", options=["a", "c"]), "its options changed"),
+        (lambda: ask("Which?", options=["a", "b"], form={"n": 1}), "its fields changed"),
     ],
 )
 def test_a_question_that_has_gone_or_changed(human: Human, again: Any, notified: str) -> None:

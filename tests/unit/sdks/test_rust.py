@@ -144,6 +144,6 @@ def test_the_benchmark_measures_what_the_readme_builds():
     (triple,) = settings["target"]
     assert settings["build"]["target"] == triple
     assert settings["target"][triple]["rustflags"] == ["-C", "target-feature=+crt-static"]
-    assert f"target/{triple}/release/" in readme
+    assert "\nhandoff bundle build " in readme  # It uses the release profile.
     bench = runpy.run_path(str(ROOT / "benchmarks" / "sdks.py"))
     assert bench["read_cargo_config"](triple) == config
