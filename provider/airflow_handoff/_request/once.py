@@ -52,7 +52,12 @@ def compute_result(name: str, function: Callable[[], Any]) -> Any:
             name,
             " or ".join(sorted(lost_types)),
         )
-    return result
+    return json.loads(json.dumps(result), parse_constant=_parse_special_float)
+
+
+def _parse_special_float(name: str) -> float | None:
+    """Keep infinity. NaN is how pandas represents a missing value."""
+    return None if name == "NaN" else float(name)
 
 
 def _convert_to_json(value: object, lost_types: set[str]) -> Any:
@@ -65,7 +70,7 @@ def _convert_to_json(value: object, lost_types: set[str]) -> Any:
         return str(part)
 
     with contextlib.suppress(TypeError, UnicodeError):  # Pydantic raises these for NaT and binary data.
-        return to_jsonable_python(value, fallback=convert_other, inf_nan_mode="null")
+        return to_jsonable_python(value, fallback=convert_other)
     if isinstance(value, Mapping):
         return {str(key): _convert_to_json(item, lost_types) for key, item in value.items()}
     if isinstance(value, (list, tuple)):

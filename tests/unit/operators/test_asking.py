@@ -151,6 +151,17 @@ def test_once_keeps_numpy_values_and_large_numbers(driver):
     assert run.result == "[False, 3, 1e+22]"
 
 
+def test_once_keeps_infinity(driver):
+    def settle():
+        limits = once("load", lambda: [float("-inf"), float("inf")])
+        ask("Pay?")
+        return repr(limits)
+
+    run = AskingRun(driver, settle)
+    run.answer()
+    assert run.result == "[-inf, inf]"
+
+
 def test_once_warns_about_a_value_that_becomes_text(driver, caplog):
     class Frame:
         def __str__(self):
