@@ -1,4 +1,4 @@
-"""What the checks of a whole Dag read."""
+"""The input of the Dag-level checks."""
 
 from __future__ import annotations
 

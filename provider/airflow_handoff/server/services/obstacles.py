@@ -1,4 +1,4 @@
-"""Say what blocks a request, and who can fix it, for every page, list and endpoint."""
+"""Describe what blocks a request, and who can fix it, for every page, list and endpoint."""
 
 from __future__ import annotations
 
@@ -109,7 +109,7 @@ def check_assignees(request: StoredRequest, availability: Availability) -> Obsta
 
 
 def _explain_users(users: Sequence[Respondent], availability: Availability) -> str:
-    """Say why these users cannot answer."""
+    """Explain why these users cannot answer."""
     inactive_names = [user.name for user in users if availability.is_inactive(user)]
     denied_names = [user.name for user in users if not availability.is_inactive(user)]
     clauses = []

@@ -53,7 +53,7 @@ def list_reassignable_assignees(
 
 
 def describe_delay(request: StoredRequest) -> str:
-    """Say why a pending request cannot be reassigned yet, or return an empty string."""
+    """Explain why a pending request cannot be reassigned yet, or return an empty string."""
     if request.status is RequestStatus.OPEN:
         return ""
     if request.is_paused:
