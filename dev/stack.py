@@ -63,6 +63,9 @@ class Stack(AirflowApi):
     :param verbose: Called with a message for each startup phase.
     """
 
+    #: The garbage collector's threshold in each component. A high one makes Airflow start faster.
+    gc_threshold: int | None = None
+
     def __init__(
         self,
         version: str,
@@ -165,7 +168,14 @@ class Stack(AirflowApi):
     @property
     def airflow_command(self) -> list[str]:
         """The command that runs Airflow's CLI."""
-        return [str(self.venv / "bin" / "airflow")]
+        if self.gc_threshold is None:
+            return [str(self.venv / "bin" / "airflow")]
+        setup = f"import gc; gc.set_threshold({self.gc_threshold})"
+        return [
+            str(self.venv / "bin" / "python"),
+            "-c",
+            f"{setup}; from airflow.__main__ import main; main()",
+        ]
 
     def _build_command(self, name: str) -> list[str]:
         arguments = {

@@ -110,11 +110,7 @@ KEEPS = False
 class DemoStack(Stack):
     """An Airflow that starts faster, because it collects garbage less often."""
 
-    @property
-    def airflow_command(self) -> list[str]:
-        """The command that runs Airflow's CLI."""
-        program = "import gc; gc.set_threshold(50_000); from airflow.__main__ import main; main()"
-        return [str(self.venv / "bin" / "python"), "-c", program]
+    gc_threshold = 50_000
 
 
 class Clock:

@@ -18,6 +18,7 @@ Select the deployment with ``HANDOFF_VERSIONS``, ``HANDOFF_DATABASE`` (``sqlite`
 
 from __future__ import annotations
 
+import gc
 import hashlib
 import inspect
 import json
@@ -45,6 +46,8 @@ from tests.system.coordinator_settings import COORDINATOR_ENV, PROGRAMS, QUEUES
 from tests.system.keys import LINK_KEY
 from tests.system.languages import available
 from tests.system.together import Together, takes_part
+
+Stack.gc_threshold = gc.get_threshold()[0]
 
 #: The resume delay in seconds. The API server delays earlier answers.
 SETTLE = 9.0
