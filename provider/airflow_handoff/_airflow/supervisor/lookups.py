@@ -95,10 +95,11 @@ class Lookups:
             prefix, secret_id = "AIRFLOW_VAR_", request.key
         else:
             prefix, secret_id = "AIRFLOW_CONN_", request.conn_id
-        names = [f"{prefix}{secret_id}"]
-        if self.team_name:
-            names.append(f"{prefix}_{self.team_name}___{secret_id}")
-        return any(name.upper() in self._environment_names for name in names)
+        if f"{prefix}{secret_id}".upper() in self._environment_names:
+            return True
+        if not self.team_name:
+            return False
+        return f"{prefix}_{self.team_name}___{secret_id}".upper() in self._environment_names
 
     def _select_backends(self, request: Any) -> list[Any]:
         if self._is_in_environment(request):
