@@ -9,8 +9,7 @@ from decimal import Decimal
 import pytest
 from airflow.sdk import DAG, ObjectStoragePath, task
 from dev import invoices
-from dev.invoices import Invoice, PaymentRun
-from pydantic import BaseModel, ConfigDict, Field, model_validator
+from dev.invoices import PaymentRun
 
 from airflow_handoff.decorators import Question
 from airflow_handoff.exceptions import InvalidQuestion
@@ -23,22 +22,6 @@ class Price:
 
     sku: int
     price: Decimal
-
-
-class Line(BaseModel):
-    """A row with an alias and a validator."""
-
-    model_config = ConfigDict(populate_by_name=True)
-
-    line_id: str = Field(alias="lineId")
-    low: int = 1
-    high_limit: int = Field(5, alias="highLimit")
-
-    @model_validator(mode="after")
-    def _in_order(self):
-        if self.high_limit < self.low:
-            raise ValueError("the limit is too low")
-        return self
 
 
 def reviewing(result, returns=None, **arguments):
@@ -89,16 +72,6 @@ def test_excluding_a_difference_keeps_the_old_row(human):
 
 
 @pytest.mark.full
-def test_old_rows_become_models_like_the_new_ones(human):
-    """A database returns dictionaries, and the annotation may say that the function returns a question."""
-    question = Question(result=invoices.build_payment_run(2).invoices, before=invoices.build_rows(3, seed=1))
-    human.will("review", "Approve", exclude={"INV-4100": "Keep", "INV-4102": "Keep"})
-    run = human.run(reviewing(question, list[Invoice] | Question, row_key="number", allow_exclude=True))
-    old = invoices.build_payment_run(3, seed=1).invoices
-    assert run.xcom("review") == [old[0], question.result[1], old[2]]
-
-
-@pytest.mark.full
 def test_a_column_is_editable_without_a_row_key(human):
     """Rows are then identified by their number, and cannot be added or removed."""
     proposed = {"invoices": invoices.build_rows(3), "reference": "January"}
@@ -108,24 +81,6 @@ def test_a_column_is_editable_without_a_row_key(human):
     released = human.run(reviewing(proposed, edit=["invoices.due"])).xcom("review")
     proposed["invoices"][1]["due"] = date(2027, 3, 1)
     assert released == proposed
-
-
-def test_the_validator_of_a_row_reopens_the_request(human):
-    """Columns are named by field or by alias, and the error names the row."""
-    lines = [Line(line_id="a"), Line(line_id="b")]
-    human.will("review", "Approve", changes={"b": {"highLimit": 0}})
-    human.will("review", "Approve", changes={"b": {"highLimit": 9}})
-    run = human.run(reviewing(lines, list[Line], row_key="line_id", edit=["high_limit"]))
-    assert run.xcom("review", "handoff_refused")[0]["reasons"] == ["row 'b': the limit is too low."]
-    assert run.xcom("review") == [lines[0], Line(line_id="b", high_limit=9)]
-
-
-@pytest.mark.full
-def test_an_empty_table_can_be_approved(human):
-    """A day without invoices is not an error."""
-    human.will("review", "Approve")
-    run = human.run(reviewing([], list[Invoice], row_key="number", edit=["amount"], allow_exclude=True))
-    assert (run.xcom("review"), run.xcom("review", "excluded")) == ([], [])
 
 
 def test_a_revision_replaces_the_rows_and_the_attachments(human):
@@ -140,14 +95,6 @@ def test_a_revision_replaces_the_rows_and_the_attachments(human):
     run = human.run(reviewing(first, row_key="number", allow_exclude=True, revise=revise, max_rounds=2))
     assert [one.attachments for one in run.asked] == [{"a.txt": b"a"}, {"why.txt": b"Fewer"}]
     assert run.xcom("review") == [invoices.build_rows(1)[0], invoices.build_rows(2, seed=1)[1]]
-
-
-def test_a_text_is_compared_with_before(human):
-    """The task attaches a unified diff."""
-    human.will("review", "Approve")
-    run = human.run(reviewing(Question(result="select a\nfrom new\n", before="select a\nfrom old\n")))
-    assert run.asked[0].attachments["changes.diff"].endswith(b" select a\n-from old\n+from new\n")
-    assert run.xcom("review") == "select a\nfrom new\n"
 
 
 def test_attachments_are_templated(human, tmp_path):

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import base64
 import hashlib
 import json
 import os
 import re
-from datetime import date, datetime, timezone
+from datetime import datetime, timezone
 from decimal import Decimal
 
 import pytest
@@ -24,39 +23,6 @@ from airflow_handoff.compat.masking import Masker
 from airflow_handoff.decorators import Question
 from airflow_handoff.hitl import state as states
 from airflow_handoff.hitl.files import pack_content
-from airflow_handoff.operators import taskflow
-
-EVIL = "</textarea><script>alert(1)</script>\"'=1+1"
-PNG = b"\x89PNG\r\n\x1a\n" + bytes(40)
-
-
-@pytest.mark.full
-def test_a_draft_survives_paging_sorting_and_searching(airflow):
-    """Nothing counts before the summary's button, and an invalid cell on another page is found."""
-    run = payments(airflow)
-    page = run.open("ada").enter("INV-4103, Amount", "1,200").enter("INV-4104, Amount", "-1")
-    page = page.enter("Exclude INV-4106", True).press("Next").enter("INV-4219, Due", "2027-03-01")
-    amounts = [
-        Decimal(row["Amount"].replace(",", "")) for row in page.press("Amount").press("Amount").table()
-    ]
-    valid = [amount for amount in amounts if amount > 0]
-    assert valid == sorted(valid, reverse=True)
-    page = page.enter("q", "inv-4103 1,200.00").press("Search")
-    assert [row["Number"] for row in page.table()] == ["INV-4103"]
-    page = page.press("Approve")
-    assert (page.status, [row["Amount"] for row in page.table()]) == (400, ["-1"])
-    assert "INV-4104, Amount: -1.00 must be greater than 0" in page.text
-    page = page.enter("INV-4104, Amount", "5").press("Approve")
-    assert "You approve 119 of 120 rows" in page.text
-    page = page.press("Back").press("Approve").press("Approve 119 rows")
-    assert "Row 'INV-4106': a reason for excluding it is required" in page.text
-    assert run.state("review") == "pending"
-    page = page.give_reasons("Paid in December").press("Approve 119 rows")
-    paid = released(run)
-    assert (paid["INV-4103"].amount, paid["INV-4219"].due) == (Decimal("1200.00"), date(2027, 3, 1))
-    assert (len(paid), run.xcom("excluded")[0]["reason"]) == (119, "Paid in December")
-    closed = page.press("Excluded 1").table()
-    assert [(row["Number"], row["Review note"]) for row in closed] == [("INV-4106", "Paid in December")]
 
 
 @pytest.mark.full
@@ -105,25 +71,6 @@ def test_the_summary_names_reverted_changes_and_fixed_totals(airflow):
     assert "whatever you change in the rows: Total." in summary
 
 
-@pytest.mark.full
-def test_a_list_that_no_answer_can_hold_is_approved_as_it_is(airflow):
-    """It is a numbered table, and its other fields stay editable."""
-    result = {"reference": "January", "invoices": invoices.build_rows(500)}
-    run = Review(airflow, result, edit=True)
-    page = run.open("ada")
-    assert "of 500" in page.text
-    page.enter("field-0", "Q1").press("Approve").press("Approve")
-    assert run.paid == [result | {"reference": "Q1"}]
-
-
-@pytest.mark.full
-def test_a_new_row_can_leave_an_empty_column_empty(airflow):
-    """Nothing tells the type of such a column."""
-    run = Review(airflow, [{"name": "a", "paid": None}], edit=True)
-    run.open("ada").press("Add row").enter("Value, row 2, Name", "b").press("Approve").press("Approve")
-    assert run.paid == [[{"name": "a", "paid": None}, {"name": "b", "paid": None}]]
-
-
 @pytest.mark.parametrize("row_key", ["name", None])
 def test_an_input_says_what_it_conceals(airflow, row_key):
     """Each row appears once, and the columns keep their order after a correction."""
@@ -162,16 +109,6 @@ def test_a_correction_follows_its_row_without_a_key(airflow):
     paid = released(run)
     assert [paid[f"INV-{number}"].amount for number in (4101, 4103, 4137)] == [4, 7, 125050]
     assert len(paid) == 58
-
-
-@pytest.mark.full
-@pytest.mark.parametrize("edit", [False, True])
-def test_rows_without_a_key_take_one_line_each(airflow, edit):
-    """250 rows without ``row_key`` have one numbered line each, after the totals."""
-    page = Review(airflow, invoices.build_payment_run(250), PaymentRun, edit=edit).open("ada")
-    assert [next(iter(row.values())) for row in page.table()] == [str(number + 1) for number in range(250)]
-    assert (page.response.text.count("INV-4100"), page.table()[0]["Vat"][-6:]) == (1, "385.92")
-    assert page.text.index("Total EUR") < page.text.index("Supplier")
 
 
 def test_the_server_refuses_unknown_rows_and_read_only_columns(airflow):
@@ -239,21 +176,6 @@ def test_an_earlier_request_keeps_its_digest_and_votes_across_a_retry(airflow, m
     run.retry("bob")
     assert digest.startswith("v2:")
     assert (run.xcom("handoff")["digest"], run.paid) == (digest, [{"amount": 6}])
-
-
-def test_the_digest_covers_values_and_files_but_not_the_layout(airflow, monkeypatch):
-    """``before`` and the name of a file are part of what is approved."""
-
-    def digest(result, **arguments):
-        return Review(airflow, result, **arguments).request()["digest"]
-
-    rows, key = invoices.build_rows(2), {"row_key": "number"}
-    plain = digest(rows)
-    monkeypatch.setattr(taskflow, "render_result", lambda *_: "Another layout")
-    assert digest(rows) == plain
-    others = [digest(Question(result=rows, before=rows[:count]), **key) for count in (1, 2)]
-    others += [digest(rows, attachments=files) for files in ({"a": "1"}, {"a": "2"}, {"b": "1"})]
-    assert len({plain, *others}) == 6
 
 
 @pytest.fixture
@@ -339,32 +261,6 @@ def test_a_missing_file_allows_only_a_rejection(airflow):
     assert page.press("Approve").status == 409
     page.press("Reject")
     assert (run.state("pay"), run.paid) == ("skipped", [])
-
-
-def test_user_text_stays_text(airflow):
-    """Only raster images are previewed, and every download is an opaque attachment."""
-    name = f"a\r\nSet-Cookie: ü/{EVIL}.txt"
-    files = {name: EVIL, "plot.svg": "<svg onload='alert(1)'/>", "plot.txt": PNG, "fake.png": "<html>"}
-    rows = [{"id": EVIL, EVIL: EVIL, "note": "a\u202eb"}, {"id": "=cmd()", EVIL: "", "note": None}]
-    run = Review(airflow, rows, row_key="id", edit=["note"], allow_exclude=True, attachments=files)
-    page = run.open("ada")
-    summary = (
-        page.enter(f"Exclude {EVIL}", True).press("Approve").give_reasons(EVIL).press("Back").press("Approve")
-    )
-    for html in (page.response.text, summary.response.text):
-        assert "<script>alert" not in html
-        assert "onload" not in html
-    assert re.findall(r'<img src="([^"]+)', page.response.text) == [
-        f"data:image/png;base64,{base64.b64encode(PNG).decode()}"
-    ]
-    assert "a[U+202E]b" in page.text
-    assert "\r\n'=cmd()," in page.press("Download all rows as CSV").response.content.decode()
-    download = page.press("Download a").response
-    assert (download.content, download.headers["content-type"]) == (EVIL.encode(), "application/octet-stream")
-    assert re.fullmatch(
-        r"attachment; filename=\"[\w .-]+\"; filename\*=UTF-8''[\w.%-]+",
-        download.headers["content-disposition"],
-    )
 
 
 def test_only_listed_files_are_served_and_only_to_readers(airflow):

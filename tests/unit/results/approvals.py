@@ -58,6 +58,11 @@ class Approval:
         return self._content(self.state.result)
 
     @property
+    def attachments(self):
+        """The content of each attachment, by name."""
+        return {file.name: self._file(file) for file in self.state.attachments}
+
+    @property
     def review(self):
         """The table as the API server loads it."""
         from airflow_handoff.hitl.tables.review import Review

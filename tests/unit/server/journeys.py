@@ -9,6 +9,7 @@ import csv
 import io
 import json
 import zipfile
+from functools import cached_property
 from types import SimpleNamespace
 from unittest import mock
 
@@ -86,12 +87,12 @@ class Journey:
         self._push_files()
         recording.record_request(self._read_record())
 
-    def open_page(self):
+    def open_page(self, headers=None):
         """Open the request's page."""
         url = f"/handoff/answer?dag_id={self.dag_id}&run_id=run&task_id=review"
         airflow = SimpleNamespace(call=self.server.call, advance=lambda _dag_id: None)
         run = SimpleNamespace(airflow=airflow, dag_id=self.dag_id)
-        page = Page(run, "admin", self.server.call("admin", "GET", url))
+        page = Page(run, "admin", self.server.call("admin", "GET", url, headers))
         assert page.status == 200, (page.status, page.response.text)
         return page
 
@@ -123,8 +124,19 @@ class Journey:
             reply = page.press("Approve")
             if "Nothing is saved yet" in reply.text:
                 reply = reply.press("Approve")
+        assert self.is_answered, reply.text
+        return self.released
+
+    @property
+    def is_answered(self):
+        """Whether the API server has saved an answer."""
+        return rows.read_task(*self._key)[1].responded_at is not None
+
+    @cached_property
+    def released(self):
+        """What the task releases when it resumes with the saved approval."""
         row = rows.read_task(*self._key)[1]
-        assert row.responded_at, reply.text
+        assert row.chosen_options == ["Approve"]
         answer = build_event("Approve", user=row.responded_by)
         answer |= {"params_input": row.params_input, "responded_at": row.responded_at}
         approval = self.approval
