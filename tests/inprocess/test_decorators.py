@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-import re
 import sys
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
-from typing import Any
 
 import pytest
 from airflow.sdk import dag, task, task_group
-from pydantic import BaseModel, Field, model_validator
+from pydantic import BaseModel, Field
 
 from airflow_handoff._airflow.inprocess import load_dags
-from airflow_handoff.decorators import NotAsking, Question, QuestionsChanged, ask, once
+from airflow_handoff.decorators import Question, QuestionsChanged, ask, once
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.operators.hitl import HumanTimeout
 from airflow_handoff.testing.human import Human
@@ -27,19 +25,6 @@ class Expense(BaseModel):
     amount: int = Field(ge=1, le=1000, description="In euros.")
     purpose: str = "chairs"
     note: str | None = None
-
-
-class Stay(BaseModel):
-    """A form with cross-field validation."""
-
-    first: int = 1
-    last: int = 5
-
-    @model_validator(mode="after")
-    def _in_order(self) -> Stay:
-        if self.last < self.first:
-            raise ValueError("the stay ends before it begins")
-        return self
 
 
 def test_an_approved_result_is_released(human: Human) -> None:
@@ -368,29 +353,6 @@ def test_asking_two_questions(human: Human) -> None:
     assert run.asked[1].body == "b"
 
 
-def test_model_validation_error_reopens_the_request(human: Human) -> None:
-    """The reason is shown, and earlier answers are kept."""
-    notified: list[str] = []
-
-    @dag(schedule=None)
-    def flow():
-        @task.asking(answered_notifiers=lambda context: notified.append(context["handoff"]["by"]))
-        def talk():
-            where = ask("Where?", options=["sea", "hills"]).choice
-            return [where, ask("When?", form=Stay).form.last]
-
-        talk()
-
-    human.will("talk", "hills")
-    human.will("talk", "OK", form={"last": 0})
-    human.will("talk", "OK", form={"last": 9})
-    run = human.run(flow)
-    assert run.xcom("talk") == ["hills", 9]
-    assert [request.subject for request in run.asked] == ["Where?", "When?", "When?"]
-    assert len(notified) == 2
-    assert "the stay ends before it begins" in run.xcom("talk", "handoff_refused")[0]["reasons"][0]
-
-
 def test_changed_sequence_reports_the_difference(human: Human) -> None:
     """An answer is never used for a different question."""
     TIMES.clear()
@@ -412,33 +374,6 @@ def test_changed_sequence_reports_the_difference(human: Human) -> None:
     assert run.tries("talk") == 1
 
 
-@pytest.mark.parametrize(
-    ("again", "notified"),
-    [
-        (lambda: None, "Question 1 .* 'Which\\?' is no longer asked"),
-        (lambda: ask("Which?", options=["a", "c"]), "its options changed"),
-        (lambda: ask("Which?", options=["a", "b"], form={"n": 1}), "its fields changed"),
-    ],
-)
-def test_a_question_that_has_gone_or_changed(human: Human, again: Any, notified: str) -> None:
-    """Each difference is named, and no answer is taken for another question."""
-    TIMES.clear()
-
-    @dag(schedule=None)
-    def flow():
-        @task.asking
-        def talk():
-            TIMES["talk"] = TIMES.get("talk", 0) + 1
-            return str(again() if TIMES["talk"] > 1 else ask("Which?", options=["a", "b"]))
-
-        talk()
-
-    human.will("talk", "a")
-    error = human.run(flow).errors["talk"]
-    assert isinstance(error, QuestionsChanged)
-    assert re.search(notified, str(error))
-
-
 def test_a_timeout_is_raised_where_it_was_asked(human: Human) -> None:
     """The function may catch it and go on."""
 
@@ -457,67 +392,3 @@ def test_a_timeout_is_raised_where_it_was_asked(human: Human) -> None:
     human.will("talk", "here")
     run = human.run(flow)
     assert run.xcom("talk") == "here"
-
-
-def test_invalid_defaults_raise_a_timeout(human: Human) -> None:
-    """The function can catch it on every replay."""
-
-    class Late(Stay):
-        first: int = 7
-
-    @dag(schedule=None)
-    def flow():
-        @task.asking
-        def talk():
-            try:
-                ask("When?", form=Late, defaults=["OK"], response_timeout=timedelta(hours=3))
-            except HumanTimeout:
-                ask("Really nobody?")
-                return ask("Where?", options=["here"]).choice
-
-        talk()
-
-    human.will_time_out("talk")
-    human.will("talk", "OK")
-    human.will("talk", "here")
-    run = human.run(flow)
-    assert run.xcom("talk") == "here"
-
-
-def test_swallowed_suspension_is_reported(human: Human) -> None:
-    """A bare except around ask() would lose the question."""
-
-    @dag(schedule=None)
-    def flow():
-        @task.asking
-        def talk():
-            try:
-                ask("Anybody?")
-            except BaseException:
-                return "nobody"
-
-        talk()
-
-    run = human.run(flow)
-    assert isinstance(run.errors["talk"], NotAsking)
-
-
-def test_ask_elsewhere_is_one_clear_error() -> None:
-    """It requires ``@task.asking``."""
-    with pytest.raises(NotAsking, match=r"@task\.asking"):
-        ask("Anybody?")
-
-
-def test_an_async_function(human: Human) -> None:
-    """A coroutine is awaited."""
-
-    @dag(schedule=None)
-    def flow():
-        @task.approval
-        async def draft():
-            return 3
-
-        draft()
-
-    human.will("draft", "Approve")
-    assert human.run(flow).xcom("draft") == 3

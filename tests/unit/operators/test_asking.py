@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-from datetime import date
+from datetime import date, timedelta
 from decimal import Decimal
 
 import pandas
 import pytest
 from dev.harness import build_event
-from pydantic import BaseModel, field_validator
+from pydantic import BaseModel, field_validator, model_validator
 from tests.unit.operators.conversations import AskingRun, convert_to_first_format
 
 from airflow_handoff._schema.formats import FormatTooNew
-from airflow_handoff.decorators import QuestionsChanged, ask, once
+from airflow_handoff.decorators import NotAsking, QuestionsChanged, ask, once
+from airflow_handoff.operators.hitl import HumanTimeout
 
 OPTIONS = ["Approve", "Reject"]
 
@@ -200,3 +201,80 @@ def test_a_strict_function_can_return_its_answer(driver):
     run = AskingRun(driver, lambda: ask("Pay?"), strict=True)
     run.answer()
     assert run.outcome.state == "success"
+
+
+class Stay(BaseModel):
+    first: int = 1
+    last: int = 5
+
+    @model_validator(mode="after")
+    def check_order(self):
+        if self.last < self.first:
+            raise ValueError("the stay ends before it begins")
+        return self
+
+
+def test_model_validation_error_reopens_the_request(driver):
+    def plan_holiday():
+        place = ask("Where?", options=["sea", "hills"]).choice
+        return [place, ask("When?", form=Stay).form.last]
+
+    notifications = []
+    run = AskingRun(driver, plan_holiday, answered_notifiers=lambda context: notifications.append(context))
+    run.answer("hills")
+    run.answer(first=1, last=0)
+    assert run.supervisor.row.subject == "When?"
+    run.answer(first=1, last=9)
+    assert run.result == ["hills", 9]
+    assert len(notifications) == 2
+    (refusal,) = run.supervisor.xcom("settle", "handoff_refused")
+    assert "the stay ends before it begins" in refusal["reasons"][0]
+
+
+@pytest.mark.parametrize(
+    ("replay", "difference"),
+    [
+        (lambda: None, "'Which?' is no longer asked"),
+        (lambda: ask("Which?", options=["a", "c"]), "its options changed"),
+        (lambda: ask("Which?", options=["a", "b"], form={"n": 1}), "its fields changed"),
+    ],
+)
+def test_a_question_that_has_gone_or_changed(driver, replay, difference):
+    calls = [lambda: ask("Which?", options=["a", "b"]), replay]
+    run = AskingRun(driver, lambda: str(calls.pop(0)()))
+    run.answer("a")
+    assert isinstance(run.outcome.error, QuestionsChanged)
+    assert difference in str(run.outcome.error)
+
+
+def test_invalid_defaults_raise_a_timeout_on_every_replay(driver):
+    class LateStay(Stay):
+        first: int = 7
+
+    def plan_holiday():
+        try:
+            ask("When?", form=LateStay, defaults=["OK"], response_timeout=timedelta(hours=3))
+        except HumanTimeout:
+            ask("Really nobody?")
+            return ask("Where?", options=["here"]).choice
+
+    run = AskingRun(driver, plan_holiday)
+    run.resume({**run.outcome.kwargs, "event": build_event("OK", user=None, timedout=True, first=7, last=5)})
+    run.answer()
+    run.answer("here")
+    assert run.result == "here"
+
+
+def test_swallowed_suspension_is_reported(driver):
+    def catch_everything():
+        try:
+            ask("Anybody?")
+        except BaseException:
+            return "nobody"
+
+    assert isinstance(AskingRun(driver, catch_everything).outcome.error, NotAsking)
+
+
+def test_ask_outside_its_decorator_names_it():
+    with pytest.raises(NotAsking, match=r"@task\.asking"):
+        ask("Anybody?")

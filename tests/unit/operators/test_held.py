@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from airflow.providers.standard.operators.empty import EmptyOperator
-from airflow.sdk import DAG
+from airflow.sdk import DAG, task
 from dev.harness import SUSPENDED, TIMEOUT, Driver, Outcome, build_event
 from pydantic import BaseModel
 
@@ -138,3 +138,15 @@ def test_repeated_request_shows_the_new_result(driver: Driver) -> None:
     assert "pay Mira" not in driver.supervisor.row.body
     assert driver.resume(task, again, build_event("Approve")).state == "success"
     assert driver.supervisor.xcom("ask") == "pay Zoe"
+
+
+def test_the_function_of_an_approval_can_be_async(driver):
+    """Its coroutine is awaited."""
+
+    async def draft():
+        return 3
+
+    with DAG("drafts"):
+        approval = task.approval(draft)().operator
+    driver.answer(approval, "Approve")
+    assert driver.supervisor.xcom("draft") == 3
