@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import functools
 import gc
 import os
+import sys
 import tempfile
 
 import pytest
@@ -86,8 +88,16 @@ def pytest_collection_finish() -> None:
     gc.freeze()
 
 
+def cache_field_validator() -> None:
+    """Airflow's task runner builds the same validator for each template field, which doubles its time."""
+    task_runner = sys.modules.get("airflow.sdk.execution_time.task_runner")
+    if task_runner is not None and isinstance(task_runner.TypeAdapter, type):
+        task_runner.TypeAdapter = functools.cache(task_runner.TypeAdapter)
+
+
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    """Apply the marker ``needs``."""
+    """Speed up the task runner, and apply the marker ``needs``."""
+    cache_field_validator()
     for mark in item.iter_markers("needs"):
         require_tools(*mark.args)
 
