@@ -14,6 +14,7 @@ from dev import rows
 from dev.harness import build_event, mock_supervisor
 from sqlalchemy import update
 
+from airflow_handoff._airflow import accounts, apiserver
 from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff._store import records
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
@@ -69,3 +70,14 @@ async def test_unreadable_request_is_listed(api, dag_id, capfd, state):
     assert CliRunner().invoke(to_standard).exit_code == 1
     (line,) = [line for line in capfd.readouterr().out.splitlines() if "unreadable" in line]
     assert "not migrated" in line
+
+
+@pytest.mark.parametrize(("user_id", "exit_code"), [("ada", 1), ("7c9e6679-7425-40de-944b-e07fc1f90ae7", 0)])
+async def test_keycloak_assignee_needs_an_id(api, dag_id, capfd, monkeypatch, user_id, exit_code):
+    """Keycloak's auth manager cannot look up the ID of a name."""
+    monkeypatch.setattr(accounts, "is_keycloak", lambda: True)
+    monkeypatch.setattr(apiserver, "filter_known_users", lambda _: None)
+    question = rows.build_question(assigned_users=(Respondent(id=user_id, name="ada"),))
+    rows.add_task(dag_id, "run", "ask", asked=question)
+    assert CliRunner().invoke(to_standard, ["--now"]).exit_code == exit_code
+    assert ("Keycloak IDs of ada" in capfd.readouterr().out) == bool(exit_code)
