@@ -7,10 +7,14 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from airflow.sdk import DAG, Asset, task
+from airflow.sdk import DAG, Asset, task, task_group
 from airflow.serialization import serialized_objects
 
-from airflow_handoff._airflow.supervisor.limits import list_ignored_options, read_stubs_by_queue
+from airflow_handoff._airflow.supervisor.limits import (
+    list_ignored_options,
+    read_stubs_by_queue,
+    read_task_options,
+)
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 
 
@@ -56,6 +60,33 @@ def test_stub_limits() -> None:
     (lost,) = options.pop("template")
     assert "arguments" in lost
     assert options == {"parts": ["multiple_outputs"], "whole": []}
+
+
+@pytest.mark.skipif(not HAS_COORDINATORS, reason="stubs run from Airflow 3.3 on")
+def test_options_are_read_for_plain_and_mapped_stubs(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Airflow deserializes them as different classes."""
+    with DAG("d", default_args={"execution_timeout": timedelta(minutes=5)}) as dag:
+
+        @task.stub
+        def plain(): ...
+
+        @task.stub
+        def mapped(day): ...
+
+        @task_group
+        def group(day):
+            plain()
+
+        days = plain()
+        mapped.expand(day=days)
+        group.expand(day=days)
+
+    serializer = serialized_objects.DagSerialization
+    stored = serializer.from_dict(serializer.to_dict(dag))
+    monkeypatch.setattr("airflow_handoff._store.dags.read_task", stored.get_task)
+    assert read_task_options("plain") == (300, [], ["group", "mapped"])
+    assert read_task_options("mapped") == (300, ["mapped arguments"], [])
+    assert read_task_options("group.plain") == (300, [], [])
 
 
 def test_doctor_lists_default_impersonation_for_each_stub(monkeypatch: pytest.MonkeyPatch) -> None:

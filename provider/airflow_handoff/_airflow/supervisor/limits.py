@@ -88,7 +88,9 @@ def read_task_options(ti_id: str) -> TaskOptions:
     timeout_seconds = None
     if task.execution_timeout is not None:
         timeout_seconds = float(task.execution_timeout.total_seconds())
-    dependents = sorted(node.node_id for node in task.iter_mapped_dependants())
+    dependents = []
+    if not task.is_mapped:  # Airflow expands over the instances of a mapped task, whatever they return.
+        dependents = sorted(node.node_id for node in task.iter_mapped_dependants())
     return TaskOptions(timeout_seconds, list_ignored_options(task), dependents)
 
 
