@@ -7,7 +7,7 @@ first test, so they start in parallel.
 By default, a test starts when its run has finished, or is suspended with nothing else running.
 ``until={"task": "state"}`` waits for those states instead, and ``until={}`` does not wait. ``build=`` is a
 function that builds the run's program, and ``writes=`` one that creates the Dag itself. ``prepare=`` is
-called with the stack before the run is triggered.
+called with the stack before the run is triggered. ``run_id=`` replaces the long generated ID.
 
 On PostgreSQL, tests that use only ``run`` or ``runs`` execute concurrently unless they are marked ``alone``;
 see :mod:`tests.system.together`.
@@ -237,7 +237,8 @@ class Campaign:
         for number, mark in enumerate(reversed(list(item.iter_markers("run")))):
             name = re.sub(r"\W+", "_", item.name)[:60]
             digest = hashlib.sha256(item.nodeid.encode()).hexdigest()[:8]
-            run = Run(self.stack, mark.args[0], f"{name}_{digest}_{number}", mark.kwargs.get("until"))
+            run_id = mark.kwargs.get("run_id", f"{name}_{digest}_{number}")
+            run = Run(self.stack, mark.args[0], run_id, mark.kwargs.get("until"))
             wanted.append(run)
             try:
                 if build := mark.kwargs.get("build") or mark.kwargs.get("writes"):

@@ -22,7 +22,7 @@ def visible_rows(browser):
         row => row.getBoundingClientRect().bottom <= limit).length""")
 
 
-@pytest.mark.run("table_payments")
+@pytest.mark.run("table_payments", run_id="january")
 def test_two_approvers_correct_two_thousand_invoices_at_the_same_time(run, axe):
     """Both corrections and the exclusion reach the downstream task, with their types."""
     with Browser() as alice, Browser() as bob:
