@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from datetime import datetime, timezone
 from typing import Any
 
-from airflow.providers.standard.operators.hitl import HITLOperator as StandardOperator
+from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import Param
 
 from airflow_handoff._airflow import accounts, apiserver
@@ -16,13 +16,16 @@ from airflow_handoff._store.records import SUSPENDED_STATES, RequestRecord
 from airflow_handoff.compat.params import list_inherited_params
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates
+from airflow_handoff.hitl.guards.stored_rules import merge_serialized_fields, read_task_rules
 from airflow_handoff.hitl.policy import Rules
-from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.hitl.question import FormField, Respondent
 from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.task_rules import TaskRules
 from airflow_handoff.server.services.request import StoredRequest, is_handled_by_handoff
 
 _UUID = re.compile(r"[0-9a-f-]{36}")
 _ANSWER_OR_CLEAR = "Answer it first, or clear it after the switch."
+_ANSWER_OR_REWRITE = "Answer it first, or change that in the Dag and clear it after the switch."
 
 
 class NotMigratable(HandoffError):
@@ -60,21 +63,53 @@ def _find_problems(record: RequestRecord, state: RequestState) -> Iterator[str]:
         remedy = "Unpause the Dag, let the task run" if record.dag_paused else "Let it run"
         yield f"its task has yet to process {event}. {remedy}, and run the command again."
     if state.policy is not None and state.policy.model_copy(update={"first": ()}) != Rules():
-        yield f"it has a policy. {_ANSWER_OR_CLEAR}"
+        yield f"it has a policy. {_ANSWER_OR_REWRITE}"
     if state.callback is not None or (record.operator or "").startswith("@"):
         yield f"the standard provider has no {record.operator}. Answer it first."
     form = state.question.form
     if required_names := [name for name, field in form.items() if not field.has_default]:
-        yield f"the standard provider needs a default for {', '.join(required_names)}. {_ANSWER_OR_CLEAR}"
-    task = dags.read_serialized_tasks(record.dag_id, record.dag_version_id).get(record.task_id)
-    if task is None:
-        return
-    if "{{" in str(task.get("options")):
-        yield f"the standard provider does not render its options. {_ANSWER_OR_CLEAR}"
-    dag_params = list_inherited_params(dags.read_task(record.ti_id).dag)
-    if missing_names := [name for name in dag_params if name not in form]:
-        names = ", ".join(missing_names)
-        yield f"the standard provider expects the Dag's params in the form ({names}). {_ANSWER_OR_CLEAR}"
+        yield f"the standard provider needs a default for {', '.join(required_names)}. {_ANSWER_OR_REWRITE}"
+    if task := dags.read_serialized_tasks(record.dag_id, record.dag_version_id).get(record.task_id):
+        yield from _find_dag_problems(merge_serialized_fields(task), dags.read_task(record.ti_id), state)
+
+
+def _find_dag_problems(fields: Mapping[str, Any], task: Any, state: RequestState) -> Iterator[str]:
+    """Find the arguments that both providers accept, but that only Handoff can use.
+
+    :param fields: The serialized fields of *task*.
+    """
+    form = state.question.form
+    if "{{" in str(fields.get("options")):
+        yield f"the standard provider does not render its options. {_ANSWER_OR_REWRITE}"
+    if names := [name for name, field in form.items() if _has_typed_template(task, field)]:
+        yield f"the standard provider does not render the default of {', '.join(names)}. {_ANSWER_OR_REWRITE}"
+    if state.kind == "branch" and (names := _list_relative_branches(fields, task, state)):
+        yield f"the standard provider needs the full IDs of {', '.join(names)}. {_ANSWER_OR_REWRITE}"
+    if missing_names := [name for name in list_inherited_params(task.dag) if name not in form]:
+        listed = ", ".join(missing_names)
+        yield f"the standard provider expects the Dag's params in the form ({listed}). {_ANSWER_OR_CLEAR}"
+
+
+def _has_typed_template(task: Any, field: FormField) -> bool:
+    """Return whether the default of a field is a template, whose own text does not fit the schema."""
+    # The operators remove such a param. A mapped task or a subclass can add other fields when it runs.
+    if field.name in task.params or task.is_mapped or not hasattr(standard, task.task_type):
+        return False
+    return Param("{{ template }}", **field.schema).resolve(suppress_exception=True) is None
+
+
+def _list_relative_branches(fields: Mapping[str, Any], task: Any, state: RequestState) -> list[str]:
+    """Return the branches that are named without the ID of their task group."""
+    rules = TaskRules.parse(state.routing) if state.routing else read_task_rules(fields)
+    mapping = dict(rules.options_mapping)
+    targets = [mapping.get(option, option) for option in state.question.options]
+    paths = [f"{task_id}." for task_id in task.downstream_task_ids]
+    return [
+        name
+        for name in targets
+        if any(f".{name}." in path for path in paths)
+        and not any(path.startswith(f"{name}.") for path in paths)
+    ]
 
 
 def _serialize_form(state: RequestState) -> dict[str, Any]:
@@ -83,7 +118,7 @@ def _serialize_form(state: RequestState) -> dict[str, Any]:
         name: Param(field.value, description=field.description, **field.schema)
         for name, field in state.question.form.items()
     }
-    operator = StandardOperator(task_id="form", subject="", options=["OK"], params=params)
+    operator = standard.HITLOperator(task_id="form", subject="", options=["OK"], params=params)
     return dict(operator.serialized_params)
 
 

@@ -25,7 +25,8 @@ def to_standard(now: bool) -> None:
     from airflow_handoff.output import reserve_stdout
 
     require_airflow("handoff to-standard")
-    failure_count = 0
+    success_count = 0
+    problems = []
     with reserve_stdout() as out:
         from airflow_handoff._store import answers
         from airflow_handoff.exceptions import HandoffError
@@ -35,8 +36,11 @@ def to_standard(now: bool) -> None:
         for record in answers.iter_active_tasks():
             try:
                 if migrate_request(record, is_dry_run=not now):
+                    success_count += 1
                     print(f"{record.task_key}: {success_text}", file=out)
             except HandoffError as error:
-                failure_count += 1
-                print(f"{record.task_key}: not migrated: {error}", file=out)
-    raise SystemExit(bool(failure_count))
+                problems.append(f"{record.task_key}: not migrated: {error}")
+        for problem in sorted(problems):
+            print(problem, file=out)
+    click.echo(f"Requests: {success_count} {success_text}, {len(problems)} not migrated.", err=True)
+    raise SystemExit(1 if problems else 0)

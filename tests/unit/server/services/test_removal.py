@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import json
 from datetime import timedelta
 
 import pytest
 from airflow.models import TaskInstance
+from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.providers.standard.operators.hitl import ApprovalOperator as StandardApproval
-from airflow.sdk import DAG
+from airflow.sdk import DAG, Param, TaskGroup
+from airflow.serialization import serialized_objects
 from airflow.utils.session import create_session
 from click.testing import CliRunner
 from dev import rows
@@ -16,10 +19,11 @@ from sqlalchemy import update
 
 from airflow_handoff._airflow import accounts, apiserver
 from airflow_handoff._schema.envelopes import strip_envelopes
-from airflow_handoff._store import records
+from airflow_handoff._store import dags, records
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.operators.hitl import HITLBranchOperator
 from airflow_handoff.server.services.removal import to_standard
 
 pytestmark = pytest.mark.asyncio
@@ -81,3 +85,48 @@ async def test_keycloak_assignee_needs_an_id(api, dag_id, capfd, monkeypatch, us
     rows.add_task(dag_id, "run", "ask", asked=question)
     assert CliRunner().invoke(to_standard, ["--now"]).exit_code == exit_code
     assert ("Keycloak IDs of ada" in capfd.readouterr().out) == bool(exit_code)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("arguments", "problem"),
+    [
+        ({}, None),
+        ({"options": ["Pay"], "options_mapping": {"Pay": "group.pay"}}, None),
+        ({"options": ["group.refund"]}, None),
+        ({"options": ["pay", "refund"]}, "full IDs of pay, refund"),
+        ({"options": ["Pay"], "options_mapping": {"Pay": "pay"}}, "full IDs of pay"),
+        ({"options": ["{{ 'group.pay' }}"]}, "render its options"),
+        ({"subjects": ["Pay?"], "params": {"count": Param(3, type="integer")}}, None),
+        ({"subjects": ["Pay?"], "options": ["pay"]}, "full IDs of pay"),
+        ({"subjects": ["Pay?"], "options": ["{{ 'group.pay' }}"]}, "render its options"),
+        ({"params": {"count": Param(3, type="integer"), "due": None}}, None),
+        ({"params": {"note": Param("{{ ds }}", type="string"), "day": "{{ ds }}"}}, None),
+        ({"params": {"count": Param("{{ 1 + 2 }}", type="integer")}}, "default of count"),
+        ({"params": {"due": Param("{{ ds }}", type="string", format="date")}}, "default of due"),
+    ],
+)
+async def test_argument_that_needs_handoff_is_listed(api, dag_id, capfd, monkeypatch, arguments, problem):
+    """The standard provider imports such a Dag, and fails only after the answer."""
+    arguments = {"task_id": "ask", "options": ["group.pay"], **arguments}
+    with DAG(dag_id) as dag, TaskGroup("group"):
+        if subjects := arguments.pop("subjects", None):
+            ask = HITLBranchOperator.partial(**arguments).expand(subject=subjects)
+        else:
+            ask = HITLBranchOperator(subject="Pay?", **arguments)
+        with TaskGroup("refund") as refund:
+            EmptyOperator(task_id="send")
+        ask >> [EmptyOperator(task_id="pay"), refund]
+    serializer = getattr(serialized_objects, "DagSerialization", None) or serialized_objects.SerializedDAG
+    stored = serializer.to_json(dag)
+    monkeypatch.setattr(dags, "read_serialized_dag", lambda *_: json.loads(stored)["dag"])
+    monkeypatch.setattr(dags, "read_task", lambda _: serializer.from_json(stored).get_task(ask.task_id))
+    with mock_supervisor() as driver:
+        outcome = driver.start(ask, map_index=0 if subjects else -1)
+    rows.add_task(dag_id, "run", ask.task_id)
+    rows.change_task(dag_id, "run", ask.task_id, next_kwargs=outcome.kwargs)
+    capfd.readouterr()
+    result = CliRunner().invoke(to_standard, catch_exceptions=False)
+    assert (problem or "can be migrated") in capfd.readouterr().out
+    assert result.exit_code == bool(problem)
+    assert f"{result.exit_code} not migrated" in result.stderr
