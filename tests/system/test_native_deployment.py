@@ -176,17 +176,6 @@ def test_answer_survives_a_reworded_question(airflow, work):
     assert (run.states()["publish"], run.xcom("publish")) == ("success", 6)
 
 
-def test_packing_reports_an_ignored_name_and_a_cycle(airflow, work):
-    """The name causes only a warning, because the file can be renamed when it is deployed."""
-    project = Project(airflow, work, "go", "cyclic")
-    project.commands = project.commands.replace("dags/cyclic", "dags/cyclic-1.2")
-    assert "Airflow ignores" in project.build().stderr
-    project.edit("os.Exit(", "rows.After(approved)\n\tos.Exit(")
-    result = project.build()
-    assert result.returncode != 0
-    assert "cycle" in result.stderr
-
-
 def test_outlet_triggers_a_python_dag(airflow, rust):
     """Airflow removes the trailing slash from the URI in both Dags."""
     airflow.wait_dag("consumer")

@@ -159,3 +159,17 @@ def test_unpacked_program_is_named(tmp_path):
 def test_init_names_the_sdk_only_once(tmp_path):
     """The copy has dozens of files."""
     assert run_handoff("init", "go", tmp_path / "sales").output.count("sales/sdk") == 1
+
+
+@pytest.mark.slow
+def test_build_reports_an_ignored_name_and_a_cycle(create_project, capfd):
+    """The name causes only a warning, because the file can be renamed when it is deployed."""
+    project = create_project("go", native_dag=True)
+    result = run_handoff("bundle", "build", project, "--output", project / "sales-1.2")
+    assert result.exit_code == 0
+    assert "Airflow ignores" in result.stderr
+
+    source = project / SOURCES["go"]
+    source.write_text(source.read_text().replace("os.Exit(", "rows.After(approved)\n\tos.Exit("))
+    assert run_handoff("bundle", "build", project).exit_code == 2
+    assert "cycle" in capfd.readouterr().err
