@@ -9,6 +9,7 @@ from tests.unit.operators.conversations import AskingRun
 
 from airflow_handoff.decorators import QuestionsChanged, ask, once
 
+pytestmark = pytest.mark.slow
 SEEDS = [*range(12), *(pytest.param(seed, marks=pytest.mark.full) for seed in range(12, 60))]
 MAX_STEPS = 12
 
