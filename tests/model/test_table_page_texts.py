@@ -38,7 +38,7 @@ TWO = {"required_approvals": 2, "assigned_users": ["ada", "bob"]}
 
 def find_link(page, text):
     """Return the target of the first link with this text."""
-    return html.unescape(re.search(rf'<a href="([^"]+)"[^>]*>{text}', page.response.text)[1])
+    return html.unescape(re.search(rf'<a [^>]*href="([^"]+)"[^>]*>{text}', page.response.text)[1])
 
 
 def open_with_headers(run, **headers):
@@ -97,10 +97,11 @@ def test_a_table_from_the_inbox_stays_open_with_a_receipt(airflow, monkeypatch):
 
 def test_the_page_after_another_request_says_who_is_next_and_links_back(airflow):
     run = Review(airflow, "Office chairs", **TWO)
-    url = find_link(run.open("ada", f"/handoff/inbox?dag={run.dag_id}"), "Approve the payment")
-    page = run.open("ada", url).press("Approve")
+    run.call("rita", "POST", run.path.removesuffix("/R"), dag_run_id="S", logical_date=None)
+    url = find_link(run.open("ada", f"/handoff/inbox?dag={run.dag_id}"), "Review one by one")
+    page = Page(run, "ada", airflow.call("ada", "GET", url, follow_redirects=True)).press("Approve")
     assert "you approved “Approve the payment run of 4 January”; waiting for Bob" in page.text
-    assert "Office chairs" in run.open("ada", find_link(page, "View that request")).text
+    assert "manual run R" in run.open("ada", find_link(page, "View that request")).text
 
 
 def test_a_link_says_that_its_own_correction_has_counted(airflow):
@@ -200,7 +201,7 @@ def test_equal_titles_are_told_apart_and_the_badge_follows_the_inbox(airflow):
     inbox = f"/handoff/inbox?dag={run.dag_id}"
     airflow.call("ada", "GET", "/handoff/badge.svg")
     run.call("rita", "POST", run.path.removesuffix("/R"), dag_run_id="S", logical_date=None)
-    assert re.findall(rf"{run.dag_id} · (\w)", run.open("ada", inbox).text) == ["R", "S"]
+    assert re.findall(rf"{run.dag_id} · manual run (\w)", run.open("ada", inbox).text) == ["R", "S"]
     count = re.search(r"For me (\d+)", run.open("ada", "/handoff/inbox").text)[1]
     assert f">{count} waiting" in airflow.call("ada", "GET", "/handoff/badge.svg?fresh=1").text
 
