@@ -7,7 +7,7 @@ slow to load. The API server plugin then returns the answers from the audit log.
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any
 
@@ -18,7 +18,7 @@ from airflow_handoff.hitl.validation import Accepted
 from airflow_handoff.hitl.verdict import Counted, evaluate_event
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterable, Mapping
 
 
 #: A delegation's end time is exclusive, so it must be later than the answer.
@@ -62,6 +62,13 @@ class RecoveredAnswer:
     def identifies_question(self) -> bool:
         """Whether it is known what was answered. Otherwise the answer matches every question."""
         return self.answer.digest is not None or self.row_question is not None
+
+    def restore_digest(self, logged_answers: Iterable[Answer]) -> RecoveredAnswer:
+        """Return this answer with its digest from the audit log, if exactly one entry there is the same."""
+        matches = [logged for logged in logged_answers if _is_same_answer(logged, self.answer)]
+        if self.identifies_question or len(matches) != 1:
+            return self
+        return replace(self, answer=self.answer.model_copy(update={"digest": matches[0].digest}))
 
     def serialize(self) -> dict[str, Any]:
         """Serialize the answer for the resume kwargs."""
@@ -133,6 +140,11 @@ class RecoveredAnswer:
         responded_at = answer.responded_at or datetime.now(timezone.utc)
         decision = evaluate_event(self.restore_state(state), answer, responded_at)
         return decision if isinstance(decision, (Accepted, Counted)) else None
+
+
+def _is_same_answer(first: Answer, second: Answer) -> bool:
+    fields = {"respondent", "responded_at", "chosen_options"}
+    return first.model_dump(include=fields) == second.model_dump(include=fields)
 
 
 def parse_recovered_answer(record: Mapping[str, Any]) -> RecoveredAnswer:

@@ -295,6 +295,16 @@ class Conversation:
             raise QuestionsChanged(self.position + 1, f"{missing!r} is no longer asked.")
 
 
+def _load_recovered_answers(runner: RequestRunner, progress: Progress) -> list[RecoveredAnswer]:
+    """Return the unused answers of earlier attempts. Format version 1 stored them without their digests."""
+    stored_answers = [parse_recovered_answer(record) for record in progress["known"]]
+    if all(stored.identifies_question for stored in stored_answers):
+        return stored_answers
+    records = plugin_calls.fetch_answers(runner.context, runner.arguments.retries)
+    logged_answers = [parse_recovered_answer(record).answer for record in records]
+    return [stored.restore_digest(logged_answers) for stored in stored_answers]
+
+
 def _find_form_model(form: object) -> type[BaseModel] | None:
     if isinstance(form, BaseModel):
         return type(form)
@@ -446,7 +456,7 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
             entry = {"answer": decided.answer.model_dump(mode="json"), "reason": None}
         answered = [*progress["answered"], progress["asked"] | entry]
         self.log.info("Running the function again from the start with %d answers.", len(answered))
-        recovered_answers = list(map(parse_recovered_answer, progress["known"]))
+        recovered_answers = _load_recovered_answers(runner, progress)
         return self._run_conversation(
             Conversation(self, runner, answered, recovered_answers, finish_latest, progress["done"])
         )

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
+
 from airflow.sdk import DAG, task
 from dev.harness import ADA, SUSPENDED, WHEN, build_event
 
@@ -59,7 +61,7 @@ class AskingRun:
                 "chosen_options": [option],
                 "params_input": values,
                 "respondent": ADA,
-                "responded_at": WHEN.isoformat(),
+                "responded_at": (WHEN + timedelta(seconds=len(self.saved_answers))).isoformat(),
                 "digest": self.outcome.handoff["digest"],
             }
         )

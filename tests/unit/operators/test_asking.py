@@ -57,6 +57,20 @@ def test_a_retry_asks_only_the_changed_question_again(driver):
     assert run.supervisor.row.body == "C"
 
 
+@pytest.mark.parametrize(("has_audit_log", "next_body"), [(True, "C"), (False, "B")])
+def test_an_unused_answer_from_before_the_upgrade_fits_its_own_question(driver, has_audit_log, next_body):
+    unpaid = ["A", "B", "C"]
+    run = AskingRun(driver, lambda: [ask("Pay?", body=name).choice for name in unpaid])
+    run.answer()
+    run.answer()
+    unpaid[0] = "A with a fee"
+    run.retry()
+    if not has_audit_log:
+        run.supervisor.xcoms.clear()
+    run.resume({**convert_to_first_format(run.outcome.kwargs), "event": build_event("OK")})
+    assert (run.is_waiting, run.supervisor.row.body) == (True, next_body)
+
+
 class Booking(BaseModel):
     nights: int = 1
 
