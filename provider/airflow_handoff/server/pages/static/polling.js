@@ -12,6 +12,8 @@
   let isLeaving = false;
   // A finger does not hover, so it may be aiming at any row.
   let usesTouch = matchMedia("(pointer: coarse)").matches;
+  // The row under the pointer. It loses :hover for a moment whenever replaceList() puts it back.
+  let pointedRow = null;
 
   // Call *check* until it returns true. The time starts again when the user returns to the page.
   function poll(check, firstDelay = MIN_DELAY_MS) {
@@ -89,9 +91,10 @@
     const hasFocus = list.contains(document.activeElement);
     const hasComment = list.querySelector("[name=comment]")?.value;
     if (hasFocus || hasComment || hasSelection() || isSubmitting()) return false;
-    const aimedAt = list.querySelectorAll(usesTouch ? "tr[data-key]" : "tr[data-key]:hover");
+    const isAimedAt = (row) => usesTouch || row.matches(":hover") || row.dataset.key === pointedRow?.dataset.key;
+    const aimedAt = [...list.querySelectorAll("tr[data-key]")].filter(isAimedAt);
     const measureTop = (row) => Math.round(row?.getBoundingClientRect().top);
-    const tops = [...aimedAt].map((row) => [row.dataset.key, measureTop(row)]);
+    const tops = aimedAt.map((row) => [row.dataset.key, measureTop(row)]);
     list.replaceWith(newList);
     if (tops.every(([key, top]) => measureTop(newList.querySelector(`[data-key="${key}"]`)) === top)) return true;
     newList.replaceWith(list);
@@ -144,7 +147,11 @@
   }
 
   addEventListener("beforeunload", () => { isLeaving = true; });
-  addEventListener("pointerover", ({ pointerType }) => { usesTouch = pointerType === "touch"; });
+  addEventListener("pointerover", ({ pointerType, target }) => {
+    usesTouch = pointerType === "touch";
+    pointedRow = target.closest?.("tr[data-key]");
+  });
+  root.addEventListener("pointerleave", () => { pointedRow = null; });
   addEventListener("input", ({ target }) => { hasTyped ||= target.type !== "checkbox" || Boolean(target.closest("#answer")); });
   addEventListener("DOMContentLoaded", () => {
     if ("reloading" in root.dataset) return;
