@@ -51,7 +51,8 @@ def _get_parser(*, for_html: bool = False, on_page: bool = False) -> MarkdownIt:
     parser.enable(["table", "strikethrough"]).disable(["html_block", "html_inline"])
     # A URL is shown as it was written, without decoding percent signs or Punycode.
     parser.normalizeLinkText = lambda link: link  # type: ignore[method-assign]
-    if for_html and parser.linkify is not None:
+    # markdown-it-py needs this method, which linkify-it-py 3 has removed. Bare URLs then stay text.
+    if for_html and parser.linkify is not None and hasattr(parser.linkify, "pretest"):
         parser.enable("linkify")
         parser.linkify.set({"fuzzy_link": False, "fuzzy_email": False})
         for scheme in ("//", "ftp:", "mailto:"):

@@ -8,6 +8,7 @@ from importlib.metadata import version
 import pytest
 from packaging.version import Version
 
+from airflow_handoff.hitl.presentation import markdown
 from airflow_handoff.hitl.presentation.markdown import render_html, render_text
 from airflow_handoff.hitl.presentation.text import escape_markdown
 
@@ -114,3 +115,11 @@ def test_messages_keep_the_state_of_a_task_list_and_link_images():
 def test_escaped_text_is_never_a_link_or_an_image(value):
     """Results and form values are escaped in this way."""
     assert render_html(escape_markdown(value), on_page=True) == f"<p>{value}</p>\n"
+
+
+def test_bare_urls_stay_text_with_an_unsupported_linkify(monkeypatch):
+    """Airflow allows linkify-it-py 3, which markdown-it-py cannot use."""
+    monkeypatch.delattr("linkify_it.LinkifyIt.pretest")
+    monkeypatch.setattr(markdown, "_get_parser", markdown._get_parser.__wrapped__)
+    html = markdown.render_html("https://example.org/bare and [named](https://example.org/named)")
+    assert html.startswith("<p>https://example.org/bare and <a ")
