@@ -47,6 +47,7 @@ from tests.system.keys import LINK_KEY
 from tests.system.languages import available
 from tests.system.together import Together, takes_part
 
+# The components start faster with the threshold that tests/conftest.py sets for this process.
 Stack.gc_threshold = gc.get_threshold()[0]
 
 #: The resume delay in seconds. The API server delays earlier answers.
