@@ -10,9 +10,9 @@ from types import SimpleNamespace
 import pytest
 
 from airflow_handoff._airflow.supervisor import serialization
+from airflow_handoff._arguments import attributes
 from airflow_handoff.compat import versions
 from airflow_handoff.doctor import guards
-from airflow_handoff.operators import attributes
 from airflow_handoff.server.middleware import dispatch
 
 pytestmark = pytest.mark.compat

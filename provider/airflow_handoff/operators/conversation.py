@@ -17,6 +17,8 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from pydantic import BaseModel
 
 from airflow_handoff._airflow import plugin_calls
+from airflow_handoff._arguments.effective import get_enforced_arguments
+from airflow_handoff._arguments.enforcement import drop_enforced_arguments
 from airflow_handoff._request import arguments
 from airflow_handoff._request.once import compute_result, run_once
 from airflow_handoff._request.outcomes import DecidedRequest
@@ -33,8 +35,6 @@ from airflow_handoff.hitl.question import Answer
 from airflow_handoff.hitl.replay import Progress, QuestionRecord
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import Accepted, Refused
-from airflow_handoff.operators.effective import get_enforced_arguments
-from airflow_handoff.operators.enforcement import drop_enforced_arguments
 from airflow_handoff.operators.hitl import ApprovalPolicy, HITLOperator, HumanTimeout
 from airflow_handoff.operators.taskflow import (
     Computed,

@@ -21,6 +21,21 @@ require_airflow("airflow_handoff.operators.hitl")
 
 from airflow.sdk import BaseOperatorLink
 
+from airflow_handoff._arguments import (
+    attributes,
+    effective,
+    enforcement,
+    forms,
+    mapping,
+    overrides,
+    record,
+    rendering,
+    spelling,
+)
+from airflow_handoff._arguments.attributes import PolicyArguments
+from airflow_handoff._arguments.effective import get_argument
+from airflow_handoff._arguments.enforcement import set_argument
+from airflow_handoff._arguments.mapping import UNKNOWN, iter_instance_arguments
 from airflow_handoff._request import arguments, dagchecks, dagwarnings, literals
 from airflow_handoff._request import policy as policies
 from airflow_handoff._request.errors import (
@@ -47,22 +62,7 @@ from airflow_handoff.hitl.policy_fields import (
     OnTimeout,
 )
 from airflow_handoff.hitl.question_parts import COMMENT, FormField
-from airflow_handoff.operators import (
-    attributes,
-    branches,
-    effective,
-    enforcement,
-    forms,
-    mapping,
-    overrides,
-    record,
-    rendering,
-    spelling,
-)
-from airflow_handoff.operators.attributes import PolicyArguments
-from airflow_handoff.operators.effective import get_argument
-from airflow_handoff.operators.enforcement import set_argument
-from airflow_handoff.operators.mapping import UNKNOWN, iter_instance_arguments
+from airflow_handoff.operators import branches
 from airflow_handoff.operators.pagelink import AnswerPageLink
 from airflow_handoff.operators.summary import ApprovalSummaryOperator, drop_summarized_tasks
 

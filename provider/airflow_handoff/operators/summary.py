@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from airflow.sdk import BaseOperator
 
+from airflow_handoff._arguments import effective, enforcement, mapping
 from airflow_handoff._request import arguments, dagchecks
 from airflow_handoff._request.errors import HumanRejected
 from airflow_handoff.compat import comms, standard
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.operators import effective, enforcement, mapping
 
 if TYPE_CHECKING:
     from airflow.sdk import Context

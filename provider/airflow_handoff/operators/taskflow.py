@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, NoReturn, cast, get_args, get_t
 from airflow.sdk import Param
 from pydantic import BaseModel
 
+from airflow_handoff._arguments import effective, enforcement, mapping
 from airflow_handoff._request import arguments, dagchecks
 from airflow_handoff._request.expansion import build_index_matcher
 from airflow_handoff._results import held, modelform
@@ -32,7 +33,6 @@ from airflow_handoff.hitl.question import Answer, FormField
 from airflow_handoff.hitl.question import Question as AskedQuestion
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import Refused
-from airflow_handoff.operators import effective, enforcement, mapping
 from airflow_handoff.operators.hitl import (
     ApprovalOperator,
     HITLBranchOperator,

@@ -6,12 +6,12 @@ from collections.abc import Iterator, Sequence
 from datetime import timedelta
 from typing import Any
 
+from airflow_handoff._arguments.effective import Expanded
 from airflow_handoff._request import arguments, assignees, conditions
 from airflow_handoff._text import abbreviate_names
 from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.guards.consequences import Consequences
 from airflow_handoff.hitl.question import APPROVE, REJECT
-from airflow_handoff.operators.effective import Expanded
 from airflow_handoff.operators.lint.prediction import Prediction
 from airflow_handoff.operators.lint.tasks import RequestTask
 

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 from airflow.sdk import DAG
 
+from airflow_handoff._arguments.mapping import MAX_CHECKED_INSTANCES, UNKNOWN, iter_instance_arguments
 from airflow_handoff.decorators.human import hitl
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.operators.hitl import (
@@ -15,7 +16,6 @@ from airflow_handoff.operators.hitl import (
     HITLEntryOperator,
     HITLOperator,
 )
-from airflow_handoff.operators.mapping import MAX_CHECKED_INSTANCES, UNKNOWN, iter_instance_arguments
 
 
 @pytest.mark.parametrize(

@@ -14,10 +14,10 @@ from tests.unit.operators.site_settings import HOUR, SUBJECTS, build_task
 from tests.unit.operators.test_site_settings import TASK_POLICY, start
 
 from airflow_handoff import decorators
+from airflow_handoff._arguments.overrides import list_ignored_restrictions
 from airflow_handoff.decorators import Question
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalPolicy, Group, get_argument, set_argument
-from airflow_handoff.operators.overrides import list_ignored_restrictions
 
 pytestmark = [pytest.mark.compat, pytest.mark.filterwarnings("ignore::UserWarning")]
 APPROVAL = SUBJECTS["ApprovalOperator"]

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Any
 
 from airflow.sdk import BaseNotifier, BaseOperator
 
+from airflow_handoff._arguments import effective, mapping, overrides, spelling
 from airflow_handoff._request import conditions
 from airflow_handoff._request.arguments import is_literal
 from airflow_handoff.compat.structure import MappedOperator
 from airflow_handoff.hitl.policy import FIELDS
-from airflow_handoff.operators import effective, mapping, overrides, spelling
 from airflow_handoff.operators.lint.tasks import (
     Problems,
     RequestTask,

@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Any, cast
 
 from airflow.sdk import XComArg
 
+from airflow_handoff._arguments import effective
 from airflow_handoff._request.policy import split_policy
 from airflow_handoff.compat.structure import MappedOperator, list_expand_inputs
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.operators import effective
 
 if TYPE_CHECKING:
     from airflow.sdk import DAG

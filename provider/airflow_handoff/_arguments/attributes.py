@@ -8,10 +8,10 @@ from typing import Any
 
 from airflow.sdk import BaseOperator, XComArg
 
+from airflow_handoff._arguments.execution import Execution
 from airflow_handoff._request import policy as policies
 from airflow_handoff.compat.structure import is_being_configured
 from airflow_handoff.hitl.policy_fields import COMMENT_MODES, FIELDS, ApprovalPolicy, CommentMode
-from airflow_handoff.operators.execution import Execution
 
 #: The fields that the template field ``policy`` has as plain mappings instead of Handoff's classes.
 _CONVERTED_FIELDS = ("groups", "escalation")

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
+from airflow_handoff._arguments import effective, mapping, rendering
+from airflow_handoff._arguments.attributes import BaseHITLOperator
+from airflow_handoff._arguments.effective import ENFORCED_ATTRIBUTE
 from airflow_handoff._request import policy as policies
 from airflow_handoff.compat.structure import MappedOperator
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.policy_fields import FIELDS, ApprovalPolicy
-from airflow_handoff.operators import effective, mapping, rendering
-from airflow_handoff.operators.attributes import BaseHITLOperator
-from airflow_handoff.operators.effective import ENFORCED_ATTRIBUTE
 from airflow_handoff.suggestions import format_suggestion
 
 if TYPE_CHECKING:

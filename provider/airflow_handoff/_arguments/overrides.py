@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from airflow.sdk import Param
 
+from airflow_handoff._arguments.effective import get_operator_class, read_arguments
 from airflow_handoff._request import arguments
 from airflow_handoff.compat.structure import ParamsDict
 from airflow_handoff.hitl.policy_fields import ApprovalPolicy, Group
 from airflow_handoff.hitl.question_parts import COMMENT, FormField
-from airflow_handoff.operators.effective import get_operator_class, read_arguments
 
 if TYPE_CHECKING:
     from airflow.sdk import Context

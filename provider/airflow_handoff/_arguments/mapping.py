@@ -8,16 +8,16 @@ from typing import TYPE_CHECKING, Any
 
 from airflow.sdk import BaseOperator, XComArg
 
-from airflow_handoff._request import arguments, literals
-from airflow_handoff._request import policy as policies
-from airflow_handoff.compat.structure import MappedOperator, is_default_execution_timeout
-from airflow_handoff.hitl.policy_fields import FIELDS
-from airflow_handoff.operators.effective import (
+from airflow_handoff._arguments.effective import (
     list_argument_names,
     list_possible_values,
     merge_default_args,
     read_arguments,
 )
+from airflow_handoff._request import arguments, literals
+from airflow_handoff._request import policy as policies
+from airflow_handoff.compat.structure import MappedOperator, is_default_execution_timeout
+from airflow_handoff.hitl.policy_fields import FIELDS
 
 if TYPE_CHECKING:
     from airflow_handoff.compat.structure import Operator

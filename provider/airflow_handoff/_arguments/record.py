@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING
 
 from airflow.sdk import XComArg
 
+from airflow_handoff._arguments.effective import Expanded, list_possible_values, read_arguments
 from airflow_handoff._request.arguments import is_literal
 from airflow_handoff._request.policy import list_nested_values
 from airflow_handoff.hitl import task_rules
-from airflow_handoff.operators.effective import Expanded, list_possible_values, read_arguments
 
 if TYPE_CHECKING:
     from airflow_handoff.compat.structure import MappedOperator, Operator

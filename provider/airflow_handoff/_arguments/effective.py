@@ -22,10 +22,10 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 from airflow.sdk import BaseOperator
 
+from airflow_handoff._arguments.attributes import BaseHITLOperator
 from airflow_handoff._request.policy import is_templated_field
 from airflow_handoff.compat.structure import MappedOperator, can_override_partial
 from airflow_handoff.hitl.policy_fields import FIELDS, ApprovalPolicy
-from airflow_handoff.operators.attributes import BaseHITLOperator
 
 if TYPE_CHECKING:
     from airflow.sdk import DAG, TaskGroup

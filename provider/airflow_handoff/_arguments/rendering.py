@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Any
 import jinja2
 from pydantic_core import to_jsonable_python
 
+from airflow_handoff._arguments.attributes import BaseHITLOperator
 from airflow_handoff._request import arguments
 from airflow_handoff.hitl.policy_fields import FIELDS, RESTRICTIONS
-from airflow_handoff.operators.attributes import BaseHITLOperator
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
