@@ -565,7 +565,7 @@ def render_patches_table(reach: str) -> str:
 
 def render_findings() -> str:
     """Return a section for each finding of ``handoff check``."""
-    from airflow_handoff.operators.lint.table import CHECKS
+    from airflow_handoff._lint.checks import CHECKS
 
     sections = []
     for check in sorted(CHECKS, key=lambda check: check.name):

@@ -55,6 +55,7 @@ VERSIONED_PATHS = (
     "tests/model/test_woken_tasks.py",
     "tests/unit/coordinators/",
     "tests/unit/guards/",
+    "tests/unit/lint/",
     "tests/unit/operators/",
     "tests/unit/server/",
     "tests/unit/test_doctor.py",

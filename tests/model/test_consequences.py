@@ -20,10 +20,10 @@ from tests.model.generated.history import History
 from tests.model.generated.plans import CALLBACK, TRIGGER_RULES
 from tests.standard_provider import needs_current_standard_provider
 
+from airflow_handoff._lint.dag import CheckedDag
+from airflow_handoff._lint.prediction import ANY_ANSWER
+from airflow_handoff._lint.tasks import is_request
 from airflow_handoff.operators import hitl
-from airflow_handoff.operators.lint.dag import CheckedDag
-from airflow_handoff.operators.lint.prediction import ANY_ANSWER
-from airflow_handoff.operators.lint.tasks import is_request
 
 SEED, COUNT = int(os.environ.get("HANDOFF_SEED", "1")), int(os.environ.get("HANDOFF_PLANS", "30"))
 TIMEOUT = {"response_timeout": timedelta(hours=9)}

@@ -41,7 +41,7 @@ LOADED_TO_ASK = (
     "hitl.question",
     "hitl.respondent",
     "hitl.state",
-    "operators.lint",
+    "_lint",
 )
 PROGRAM = """
 import json, runpy, sys

@@ -1,6 +1,6 @@
 """The findings that parsing also reports, as Python warnings.
 
-Add new findings only to ``operators/lint/table.py``, because a warning fails an import under ``-W error``.
+Add new findings only to ``_lint/checks.py``, because a warning fails an import under ``-W error``.
 """
 
 from __future__ import annotations

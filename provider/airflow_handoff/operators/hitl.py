@@ -429,7 +429,7 @@ class HITLOperator(attributes.BaseHITLOperator):
         from airflow_handoff._request.runner import RequestRunner  # Not needed for Dag parsing.
 
         if self._execution.resumed_state is None and comms.is_task_running(context):
-            from airflow_handoff.operators.lint.table import log_findings
+            from airflow_handoff._lint.checks import log_findings
 
             log_findings(self)
         request_args = self._build_request_arguments(context)

@@ -25,7 +25,7 @@ from airflow_handoff.testing.script import (
 )
 
 if TYPE_CHECKING:
-    from airflow_handoff.operators.lint.table import Finding
+    from airflow_handoff._lint.checks import Finding
     from airflow_handoff.testing.human import FinishedRun, TaskKey
 EXIT_FAILED = 1
 EXIT_NO_ANSWER = 3

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, cast
 from pydantic_core import to_jsonable_python
 
 from airflow_handoff._airflow import dagtest, inprocess
+from airflow_handoff._lint.checks import Finding
 from airflow_handoff.exceptions import EnvironmentUnfit
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates, map_voters_to_delegators
 from airflow_handoff.hitl.fields.base import to_text
@@ -22,7 +23,6 @@ from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.tables.review import CHANGES, EXCLUDED, Patch, Review
 from airflow_handoff.hitl.validation import Refused
 from airflow_handoff.hitl.verdict import evaluate_event
-from airflow_handoff.operators.lint.table import Finding
 from airflow_handoff.testing.native import is_sdk_program, load_native_dags
 from airflow_handoff.testing.programs import patch_stub_tasks
 from airflow_handoff.testing.report import collect_findings

@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from airflow_handoff._airflow import dagfiles
+from airflow_handoff._lint.checks import CHECKS, Finding, check_dag
+from airflow_handoff._lint.dag import CheckedDag
+from airflow_handoff._lint.explanation import format_explanation, serialize_explanation
 from airflow_handoff._text import format_count_with_noun
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.operators.lint.dag import CheckedDag
-from airflow_handoff.operators.lint.table import CHECKS, Finding, check_dag
 from airflow_handoff.suggestions import format_suggestion
-from airflow_handoff.testing.explanation import format_explanation, serialize_explanation
 
 if TYPE_CHECKING:
     from airflow.sdk import DAG

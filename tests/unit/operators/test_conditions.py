@@ -10,9 +10,9 @@ import pandas as pd
 import pytest
 from airflow.sdk import DAG
 
+from airflow_handoff._lint import checks
 from airflow_handoff.decorators import Question, task
 from airflow_handoff.operators.hitl import ApprovalOperator
-from airflow_handoff.operators.lint import table
 
 
 def build_review(value, condition, **arguments):
@@ -90,7 +90,7 @@ def test_a_finding_is_logged_only_when_the_request_opens(driver, caplog):
 
 def test_a_broken_check_does_not_fail_the_task(driver, monkeypatch):
     """The request opens anyway."""
-    monkeypatch.setattr(table, "CHECKS", [table.Check("broken", "", lambda request: 1 / 0)])
+    monkeypatch.setattr(checks, "CHECKS", [checks.Check("broken", "", lambda request: 1 / 0)])
     assert driver.start(build_silent_approval()).error is None
 
 
@@ -100,8 +100,8 @@ def test_parsing_loads_no_checks_and_the_checks_load_no_guards():
     code = (
         "import sys, airflow_handoff.operators.hitl, airflow_handoff._request.runner;"
         "before = {*sys.modules};"
-        "import airflow_handoff.operators.lint.table; print(*{*sys.modules} - before)"
+        "import airflow_handoff._lint.checks; print(*{*sys.modules} - before)"
     )
     added = subprocess.check_output([sys.executable, "-c", code], text=True).split()
-    assert "airflow_handoff.operators.lint.table" in added
+    assert "airflow_handoff._lint.checks" in added
     assert not [name for name in added if "guards" in name or "serializ" in name]

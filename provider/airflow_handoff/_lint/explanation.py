@@ -7,13 +7,13 @@ from datetime import timedelta
 from typing import Any
 
 from airflow_handoff._arguments.effective import Expanded
+from airflow_handoff._lint.prediction import Prediction
+from airflow_handoff._lint.tasks import RequestTask
 from airflow_handoff._request import arguments, assignees, conditions
 from airflow_handoff._text import abbreviate_names
 from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.guards.consequences import Consequences
 from airflow_handoff.hitl.question import APPROVE, REJECT
-from airflow_handoff.operators.lint.prediction import Prediction
-from airflow_handoff.operators.lint.tasks import RequestTask
 
 _MAX_NAMES = 8
 _UNKNOWN = "depends on the run"

@@ -9,6 +9,8 @@ from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import DAG, Asset, BaseOperator, task
 from tests.unit.guards.dags import ONE, ask, ask_each, each, parsed, step
 
+from airflow_handoff._lint.checks import CHECKS, check_dag
+from airflow_handoff._lint.dag import CheckedDag
 from airflow_handoff.findings import ignore_findings
 from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.operators.hitl import (
@@ -18,8 +20,6 @@ from airflow_handoff.operators.hitl import (
     HITLOperator,
     set_argument,
 )
-from airflow_handoff.operators.lint.dag import CheckedDag
-from airflow_handoff.operators.lint.table import CHECKS, check_dag
 
 HOUR = timedelta(hours=1)
 

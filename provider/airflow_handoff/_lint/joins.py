@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from airflow_handoff.operators.lint.tasks import Problems
+from airflow_handoff._lint.tasks import Problems
 
 if TYPE_CHECKING:
+    from airflow_handoff._lint.dag import CheckedDag
+    from airflow_handoff._lint.prediction import Prediction
     from airflow_handoff.hitl.guards.consequences import Consequences
     from airflow_handoff.hitl.guards.graph import Node
-    from airflow_handoff.operators.lint.dag import CheckedDag
-    from airflow_handoff.operators.lint.prediction import Prediction
 
 _JOIN_RULES = ("none_failed", "none_failed_min_one_success", "one_success")
 

@@ -13,12 +13,12 @@ from typing import TYPE_CHECKING, Any
 from airflow.sdk import TaskGroup, XComArg
 
 from airflow_handoff._arguments import effective
+from airflow_handoff._lint.tasks import RequestTask
+from airflow_handoff._lint.timeouts import find_timeout_action
 from airflow_handoff._request.arguments import is_literal
 from airflow_handoff.compat.structure import MappedOperator, is_loop, is_mapped_group, list_expand_inputs
 from airflow_handoff.hitl import task_rules
 from airflow_handoff.hitl.guards.graph import Graph
-from airflow_handoff.operators.lint.tasks import RequestTask
-from airflow_handoff.operators.lint.timeouts import find_timeout_action
 
 if TYPE_CHECKING:
     from airflow.sdk import DAG

@@ -7,15 +7,15 @@ from typing import TYPE_CHECKING
 
 from airflow.sdk import BaseOperator
 
+from airflow_handoff._lint import tasks
+from airflow_handoff._lint.tasks import Problems, RequestTask
 from airflow_handoff._request import dagchecks
 from airflow_handoff._text import abbreviate_names
 from airflow_handoff.compat.structure import MappedOperator
-from airflow_handoff.operators.lint import tasks
-from airflow_handoff.operators.lint.tasks import Problems, RequestTask
 
 if TYPE_CHECKING:
+    from airflow_handoff._lint.dag import CheckedDag
     from airflow_handoff.compat.structure import Operator
-    from airflow_handoff.operators.lint.dag import CheckedDag
 
 _REFUSALS = frozenset({"reject", "rejected", "no", "deny", "decline", "cancel", "abort", "stop"})
 #: With these trigger rules, a task reports or cleans up.

@@ -9,14 +9,14 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from airflow_handoff._lint import arguments, joins, wiring
+from airflow_handoff._lint.tasks import Problems, RequestTask, read_request
 from airflow_handoff._request import conditions, dagwarnings
 from airflow_handoff.findings import is_finding_ignored
-from airflow_handoff.operators.lint import arguments, joins, wiring
-from airflow_handoff.operators.lint.tasks import Problems, RequestTask, read_request
 
 if TYPE_CHECKING:
+    from airflow_handoff._lint.dag import CheckedDag
     from airflow_handoff.compat.structure import Operator
-    from airflow_handoff.operators.lint.dag import CheckedDag
 
 log = logging.getLogger(__name__)
 

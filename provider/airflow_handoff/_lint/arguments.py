@@ -9,21 +9,21 @@ from typing import TYPE_CHECKING, Any
 from airflow.sdk import BaseNotifier, BaseOperator
 
 from airflow_handoff._arguments import effective, mapping, overrides, spelling
-from airflow_handoff._request import conditions
-from airflow_handoff._request.arguments import is_literal
-from airflow_handoff.compat.structure import MappedOperator
-from airflow_handoff.hitl.policy import FIELDS
-from airflow_handoff.operators.lint.tasks import (
+from airflow_handoff._lint.tasks import (
     Problems,
     RequestTask,
     flatten_values,
     is_uncalled_task,
     list_names_in_function,
 )
+from airflow_handoff._request import conditions
+from airflow_handoff._request.arguments import is_literal
+from airflow_handoff.compat.structure import MappedOperator
+from airflow_handoff.hitl.policy import FIELDS
 from airflow_handoff.suggestions import format_suggestion
 
 if TYPE_CHECKING:
-    from airflow_handoff.operators.lint.dag import CheckedDag
+    from airflow_handoff._lint.dag import CheckedDag
 
 
 def find_lenient_conversation(request: RequestTask) -> Problems:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from airflow_handoff._lint.tasks import RequestTask
 from airflow_handoff._request.arguments import is_literal, to_string_list
 from airflow_handoff.compat.structure import MappedOperator
 from airflow_handoff.hitl.question import APPROVE, REJECT
-from airflow_handoff.operators.lint.tasks import RequestTask
 
 
 class TimeoutAction(NamedTuple):

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from airflow_handoff.operators.lint import prediction, tasks
-from airflow_handoff.operators.lint.structure import build_graph
+from airflow_handoff._lint import prediction, tasks
+from airflow_handoff._lint.structure import build_graph
 
 if TYPE_CHECKING:
     from airflow.sdk import DAG

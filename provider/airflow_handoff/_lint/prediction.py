@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from functools import cached_property
 
+from airflow_handoff._lint.tasks import RequestTask
+from airflow_handoff._lint.timeouts import TimeoutAction, find_timeout_action
 from airflow_handoff._request.arguments import is_literal, to_string_list
 from airflow_handoff._request.expansion import build_index_matcher
 from airflow_handoff.hitl.guards import branches, forecast
@@ -11,8 +13,6 @@ from airflow_handoff.hitl.guards.consequences import Consequences, OpenRequest
 from airflow_handoff.hitl.guards.evidence import InstanceDecision
 from airflow_handoff.hitl.guards.graph import Graph
 from airflow_handoff.hitl.question import APPROVE, REJECT
-from airflow_handoff.operators.lint.tasks import RequestTask
-from airflow_handoff.operators.lint.timeouts import TimeoutAction, find_timeout_action
 
 #: Stands for all options of a request that only collects an answer, or whose options are computed.
 ANY_ANSWER = "Any answer"

@@ -1,4 +1,0 @@
-"""Find the mistakes that Dag authors make with approvals.
-
-A worker loads ``table.py`` and its checks when a request opens. They must not import the guards.
-"""
