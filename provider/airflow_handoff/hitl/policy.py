@@ -257,12 +257,19 @@ def _describe_unfilled_slots(missing: Mapping[str, int]) -> str:
 
 
 def unfilled(groups: Sequence[GroupRule], users: Iterable[Respondent]) -> dict[str, int]:
-    """Count each group's unfilled quorum slots if every user fills at most one.
+    """Count each group's unfilled quorum slots if every user fills at most one."""
+    if not groups:
+        return {}
+    return Counter(group.name for group, user in fill_slots(groups, users) if user is None)
+
+
+def fill_slots(
+    groups: Sequence[GroupRule], users: Iterable[Respondent]
+) -> list[tuple[GroupRule, Respondent | None]]:
+    """Return each quorum slot of the groups, with the user who fills it.
 
     Uses maximum bipartite matching, so that as few slots as possible stay unfilled.
     """
-    if not groups:
-        return {}
     slots = [group for group in groups for _ in range(group.required)]
     user_by_slot: dict[int, Respondent] = {}
 
@@ -279,4 +286,4 @@ def unfilled(groups: Sequence[GroupRule], users: Iterable[Respondent]) -> dict[s
 
     for user in users:
         assign_slot(user, set())
-    return Counter(group.name for slot, group in enumerate(slots) if slot not in user_by_slot)
+    return [(group, user_by_slot.get(slot)) for slot, group in enumerate(slots)]
