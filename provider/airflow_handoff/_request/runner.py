@@ -436,19 +436,16 @@ class RequestRunner:
 
     def _apply_timeout_action(self, state: RequestState, event: Mapping[str, Any]) -> DecidedRequest:
         """Apply ``on_timeout`` or the defaults."""
-        action = state.policy.on_timeout if state.policy else None
+        action = timeouts.find_timeout_action(state)
         if "error" in event:
             self.task.hitl_summary_extra["error_type"] = "timeout"
-        if action in ("reject", "auto_approve"):
-            self.log.info("The request timed out. Applying on_timeout=%r.", action)
-            if action == "reject":
-                return DecidedRequest(state, outcomes.build_automatic_answer(state, REJECT), timedout=True)
-            return DecidedRequest(
-                state, outcomes.build_automatic_answer(state, APPROVE), timedout=True, outcome="auto_approved"
-            )
+        if action.options and not action.uses_defaults:
+            self.log.info("The request timed out. Choosing %r because of on_timeout.", action.options[0])
+            answer = outcomes.build_automatic_answer(state, action.options[0])
+            outcome = "auto_approved" if action.continues else None
+            return DecidedRequest(state, answer, timedout=True, outcome=outcome)
         reasons: Sequence[str] = ("no decision was made.",)
-        uses_defaults = action in (None, "default")
-        if uses_defaults:
+        if action.uses_defaults:
             verdict = validate_defaults(state)
             if isinstance(verdict, Refused):
                 reasons = verdict.reasons
@@ -463,11 +460,11 @@ class RequestRunner:
                     state, verdict.answer.model_copy(update={"responded_at": responded_at}), timedout=True
                 )
         self.task.hitl_summary_extra["error_type"] = "timeout"
-        error_code = None if action == "skip" else HumanTimeout.__name__
+        error_code = None if action.state == "skipped" else HumanTimeout.__name__
         self.report_outcome(state, "timed_out", error_code, timedout=True)
-        if action == "skip":
+        if action.state == "skipped":
             raise AirflowSkipException(f"Request {state.approval_key!r} timed out.")
-        if uses_defaults and "error" in event:
+        if action.uses_defaults and "error" in event:
             self.task._call_error_hook(event)
         raise HumanTimeout(state.approval_key, " ".join(reasons))
 

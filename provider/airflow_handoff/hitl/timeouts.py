@@ -1,12 +1,52 @@
-"""The rules that keep a timeout from overruling a user who answered in time."""
+"""What a timeout does, and the rules that keep it from overruling a user."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Literal, NamedTuple
 
 from airflow_handoff.hitl.approvers import join_with_and
-from airflow_handoff.hitl.question import REJECT
+from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.state import RequestState
+
+
+class TimeoutAction(NamedTuple):
+    """What happens at the deadline: the task gets a state, or options are chosen.
+
+    :param uses_defaults: Whether the options are the defaults. The task fails if they are not a valid answer,
+        for example because a form field has no value.
+    """
+
+    state: Literal["failed", "skipped"] | None = None
+    options: tuple[str, ...] = ()
+    uses_defaults: bool = False
+
+    @property
+    def continues(self) -> bool:
+        """Whether it approves or chooses defaults, instead of rejecting, skipping or failing."""
+        return bool(self.options) and self.options != (REJECT,)
+
+
+_ACTIONS = {
+    "fail": TimeoutAction("failed"),
+    "skip": TimeoutAction("skipped"),
+    "reject": TimeoutAction(options=(REJECT,)),
+    "auto_approve": TimeoutAction(options=(APPROVE,)),
+}
+
+
+def decide_timeout_action(on_timeout: str | None, defaults: Sequence[str] | None) -> TimeoutAction:
+    """Return what a timeout does with these arguments, unless it would overrule a user."""
+    if on_timeout in _ACTIONS:
+        return _ACTIONS[on_timeout]
+    if not defaults:
+        return TimeoutAction("failed", uses_defaults=True)
+    return TimeoutAction(options=tuple(defaults), uses_defaults=True)
+
+
+def find_timeout_action(state: RequestState) -> TimeoutAction:
+    """Return what the timeout of an open request does."""
+    return decide_timeout_action(state.policy.on_timeout if state.policy else None, state.defaults)
 
 
 def is_woken_before_deadline(state: RequestState) -> bool:
@@ -17,14 +57,6 @@ def is_woken_before_deadline(state: RequestState) -> bool:
 def opened_overdue(state: RequestState) -> bool:
     """Return whether the current round opened after its deadline, so that nobody could answer."""
     return bool(state.asked_at and state.deadline and state.deadline <= state.asked_at)
-
-
-def continues_on_timeout(state: RequestState) -> bool:
-    """Return whether a timeout approves or chooses defaults, instead of rejecting, skipping or failing."""
-    action = state.policy.on_timeout if state.policy else None
-    if action in (None, "default"):
-        return bool(state.defaults) and state.defaults != (REJECT,)
-    return action == "auto_approve"
 
 
 def is_objection(state: RequestState | None, options: Sequence[str]) -> bool:
@@ -44,7 +76,7 @@ def find_overruled_users(
     :param turned_away: Those who sent an answer in time that was not saved.
     :param earlier_objectors: Those who chose otherwise in an earlier attempt, or were turned away from it.
     """
-    if not continues_on_timeout(state):
+    if not find_timeout_action(state).continues:
         return []
     names = list(turned_away)
     if opened_overdue(state):
