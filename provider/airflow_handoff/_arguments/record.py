@@ -2,15 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import TYPE_CHECKING
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING, Any, cast
 
+import msgspec
 from airflow.sdk import XComArg
 
-from airflow_handoff._arguments.effective import Expanded, list_possible_values, read_arguments
+from airflow_handoff._arguments.effective import (
+    Expanded,
+    get_operator_class,
+    list_possible_values,
+    read_arguments,
+)
+from airflow_handoff._request import dagchecks
 from airflow_handoff._request.arguments import is_literal
 from airflow_handoff._request.policy import list_nested_values
 from airflow_handoff.hitl import task_rules
+from airflow_handoff.hitl.policy_fields import BRANCH
 
 if TYPE_CHECKING:
     from airflow_handoff.compat.structure import MappedOperator, Operator
@@ -21,7 +29,8 @@ def build_record(task: Operator) -> task_rules.TaskRules:
     values = {}
     unknown = []
     xcom_sources: list[str] = []
-    for name, value in read_arguments(task).items():
+    operator_args = read_arguments(task)
+    for name, value in operator_args.items():
         if name in task_rules.RULE_ARGUMENTS:
             # A subclass may derive the rule from its own attribute of that name.
             xcom_sources += _find_xcom_templates([list_possible_values(value), vars(task).get(name)])
@@ -33,7 +42,29 @@ def build_record(task: Operator) -> task_rules.TaskRules:
             values[name] = _convert_results_to_templates(value)
         elif name == "distinct_from":  # The tasks that any instance names.
             values[name] = list_nested_values(value.candidates)
-    return task_rules.build_task_rules(values, unknown, xcom_sources)
+    rules = task_rules.build_task_rules(values, unknown, xcom_sources)
+    return add_structure(rules, task, cast("Any", get_operator_class(task)).kind, operator_args)
+
+
+def add_structure(
+    rules: task_rules.TaskRules, task: Operator, kind: str, operator_args: Mapping[str, Any]
+) -> task_rules.TaskRules:
+    """Return the record with the kind of the task, and the tasks that its branches mean in this Dag."""
+    may_branch_on_reject = "on_reject" in rules.unknown or (rules.on_reject or "").startswith(BRANCH)
+    if kind != "branch" and not may_branch_on_reject:
+        return msgspec.structs.replace(rules, kind=kind)
+    names = dagchecks.list_direct_branch_names(task)  # A computed name is probably one of these.
+    find_tasks = dagchecks.find_downstream_by_name
+    if kind == "branch":  # An option can also name a task further downstream.
+        find_tasks = dagchecks.find_branch_tasks
+        given = [list_possible_values(operator_args.get(name)) for name in ("options", "options_mapping")]
+        names.update(name for name in list_nested_values(given) if isinstance(name, str))
+    branch_tasks = tuple(
+        (name, tuple(sorted(task_ids)))
+        for name in sorted(names - task.downstream_task_ids)
+        if (task_ids := find_tasks(task, name))
+    )
+    return msgspec.structs.replace(rules, kind=kind, branch_tasks=branch_tasks)
 
 
 def _convert_results_to_templates(value: object) -> object:

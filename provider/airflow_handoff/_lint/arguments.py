@@ -12,7 +12,6 @@ from airflow_handoff._arguments import effective, mapping, overrides, spelling
 from airflow_handoff._lint.tasks import (
     Problems,
     RequestTask,
-    flatten_values,
     is_uncalled_task,
     list_names_in_function,
 )
@@ -64,11 +63,8 @@ def find_silent_reminders(request: RequestTask) -> Problems:
 
 def find_notifier_classes(request: RequestTask) -> Problems:
     """A notifier is a class instead of an instance, as in ``notifiers=RequestMail``."""
-    notifiers = [value for name, value in request.arguments.items() if name.endswith("notifiers")]
-    notifiers += [
-        getattr(step, "notifiers", None) for step in flatten_values(request.arguments.get("escalation"))
-    ]
-    for notifier in flatten_values(notifiers):
+    names = [name for name in request.arguments if name.endswith("notifiers") or name == "escalation"]
+    for notifier in (value for name in names for value in request.list_values(name)):
         if isinstance(notifier, type) and issubclass(notifier, BaseNotifier):
             yield (
                 request.task,
@@ -78,8 +74,8 @@ def find_notifier_classes(request: RequestTask) -> Problems:
 
 def find_uncalled_arguments(request: RequestTask) -> Problems:
     """An argument of a request is a task that is never called, as in ``body=describe``."""
-    for name, argument in request.arguments.items():
-        for value in filter(is_uncalled_task, flatten_values(argument) if argument is not None else ()):
+    for name in (name for name, argument in request.arguments.items() if argument is not None):
+        for value in filter(is_uncalled_task, request.list_values(name)):
             function_name = value.function.__name__
             yield request.task, f"{name} of {request.task_id} is the task {function_name}, not its result."
 

@@ -57,17 +57,17 @@ class Check(msgspec.Struct, frozen=True):
 
 def _build_warning_check(name: str) -> Check:
     """Return the check for a mistake that parsing also warns about."""
-    describe, remedy = dagwarnings.WARNINGS[name]
+    warning = dagwarnings.WARNINGS[name]
 
-    @functools.wraps(describe)
+    @functools.wraps(warning.describe)
     def check_request(request: RequestTask) -> Problems:
         # The standard provider skips the items of a mapped approval differently.
-        if name.endswith("-items") and (request.is_standard or not request.task.get_needs_expansion()):
+        if not warning.applies_to(request.task) or (warning.needs_mapped_task and request.is_standard):
             return
-        if message := describe(request.task, request.kind, request.arguments):
+        if message := warning.describe(request.task, request.kind, request.arguments):
             yield request.task, message
 
-    return Check(name, remedy, check_request)
+    return Check(name, warning.remedy, check_request)
 
 
 CHECKS = (

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from airflow.sdk import TaskGroup, XComArg
 
-from airflow_handoff._arguments import effective
+from airflow_handoff._arguments import effective, record
 from airflow_handoff._lint.tasks import RequestTask
 from airflow_handoff._lint.timeouts import find_timeout_action
 from airflow_handoff._request.arguments import is_literal
@@ -66,16 +66,15 @@ def _describe_class(operator_class: type) -> dict[str, Any]:
 def _describe_request(request: RequestTask) -> dict[str, Any]:
     values = {name: request.arguments.get(name) for name in task_rules.ROUTING_ARGUMENTS}
     unknown = [name for name, value in values.items() if request.has_custom_routing or not is_literal(value)]
-    template_fields = ["approval_key", "assigned_users", "policy"]
-    if request.kind == "approval":
-        template_fields.append("reject_policy")
+    rules = task_rules.build_task_rules(values, unknown)
+    rules = record.add_structure(rules, request.task, request.kind, request.arguments)
     timeout = find_timeout_action(request)
     can_end_unanswered = request.kind == "callback" or (timeout and not timeout.options)
     return {
-        "template_fields": template_fields,
+        "template_fields": ["approval_key", "assigned_users", "policy"],
         "response_timeout": can_end_unanswered or None,
         "_operator_name": request.task.operator_name,
-        task_rules.RECORD_FIELD: task_rules.build_task_rules(values, unknown).serialize(),
+        task_rules.RECORD_FIELD: rules.serialize(),
     }
 
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, cast
 from airflow.sdk import XComArg
 
 from airflow_handoff._arguments import effective
-from airflow_handoff._request.policy import split_policy
+from airflow_handoff._request.policy import list_nested_values, split_policy
 from airflow_handoff.compat.structure import MappedOperator, list_expand_inputs
 from airflow_handoff.exceptions import InvalidQuestion
 
@@ -93,6 +93,10 @@ class RequestTask:
         """Return an argument, or a placeholder that is not a literal if its function may replace it."""
         return object() if self.is_computed(name) else self.arguments.get(name)
 
+    def list_values(self, name: str) -> list[Any]:
+        """Return the single values that an argument has, in any instance of a mapped task."""
+        return list_nested_values(effective.list_possible_values(self.arguments.get(name)))
+
     def list_policy_entries(self, name: str) -> list[dict[str, Any]]:
         """Return the fields of each of its ``groups`` or ``escalation`` steps, if they are known."""
         try:
@@ -128,25 +132,10 @@ def list_inputs(task: Operator, names: tuple[str, ...] | None = None) -> list[An
     """Return the values that a task expands over, and those in *names*, by default its template fields."""
     fields = task.template_fields if names is None else names
     if isinstance(task, MappedOperator):
-        return flatten_values([[task.partial_kwargs.get(name) for name in fields], list_expand_inputs(task)])
-    return flatten_values([getattr(task, name, None) for name in fields])
-
-
-def flatten_values(value: object) -> list[Any]:
-    """Return the values in nested lists and dictionaries, except ``None``."""
-    values = []
-    unvisited = [value]
-    seen_ids = set()
-    while unvisited:
-        item = unvisited.pop()
-        if isinstance(item, effective.Expanded):
-            item = item.candidates
-        if not isinstance(item, (dict, list, tuple, set, frozenset)):
-            values += [] if item is None else [item]
-        elif id(item) not in seen_ids:
-            seen_ids.add(id(item))
-            unvisited += item.values() if isinstance(item, dict) else item
-    return values[::-1]
+        return list_nested_values(
+            [[task.partial_kwargs.get(name) for name in fields], list_expand_inputs(task)]
+        )
+    return list_nested_values([getattr(task, name, None) for name in fields])
 
 
 def find_source_ids(values: list[Any]) -> set[str]:
@@ -170,7 +159,7 @@ def list_names_in_function(task: Operator) -> set[str]:
     codes = [getattr(inspect.unwrap(function), "__code__", None)] if function else []
     names: set[str] = set()
     for code in codes:
-        constants = flatten_values([code.co_names, code.co_consts]) if code else []
+        constants = list_nested_values([code.co_names, code.co_consts]) if code else []
         names.update(constant for constant in constants if isinstance(constant, str))
         codes += [constant for constant in constants if isinstance(constant, CodeType)]
     return names

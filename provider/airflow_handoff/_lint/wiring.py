@@ -114,15 +114,16 @@ def find_uncorrected_inputs(request: RequestTask) -> Problems:
 def _identify_inputs(task: Operator) -> set[str | int]:
     """Return the tasks whose results a task takes, and the identities of its function's other arguments."""
     values = tasks.list_inputs(task, ("op_args", "op_kwargs"))
+    values = [value for value in values if value is not None]
     source_ids = tasks.find_source_ids(values or tasks.list_inputs(task))
-    return {*source_ids, *(id(value) for value in values if not isinstance(value, bool))}
+    return {*source_ids, *(id(value) for value in values if not isinstance(value, bool | None))}
 
 
 def find_ignored_answers(request: RequestTask) -> Problems:
     """A ``HITLOperator`` has an option such as Reject, but no later task reads the answer or branches."""
     if request.kind not in ("hitl", "entry") or request.has_custom_routing:
         return
-    options = tasks.flatten_values(request.arguments.get("options"))
+    options = request.list_values("options")
     refusals = [option for option in options if isinstance(option, str) and option.lower() in _REFUSALS]
     children = sorted(
         task.task_id for task in request.task.downstream_list if task.trigger_rule not in _REPORTING_RULES

@@ -58,9 +58,7 @@ def resolve_branch_targets(task: Operator, names: Iterable[str]) -> dict[str, li
 
     :raises InvalidQuestion: If a name does not match a task.
     """
-    task_ids_by_name = {
-        name: find_downstream_by_name(task, name) or _find_tasks_by_name(task, name) for name in names
-    }
+    task_ids_by_name = {name: find_branch_tasks(task, name) for name in names}
     unknown = [name for name, task_ids in task_ids_by_name.items() if not task_ids]
     if unknown:
         raise InvalidQuestion(
@@ -68,6 +66,23 @@ def resolve_branch_targets(task: Operator, names: Iterable[str]) -> dict[str, li
             f"{sorted(task.downstream_task_ids)!r}. Rename the option or map it with options_mapping."
         )
     return task_ids_by_name
+
+
+def find_branch_tasks(task: Operator, name: str) -> list[str]:
+    """Return the tasks that an option names, if any; see :func:`resolve_branch_targets`."""
+    return find_downstream_by_name(task, name) or _find_tasks_by_name(task, name)
+
+
+def list_direct_branch_names(task: Operator) -> set[str]:
+    """Return the full and relative IDs of the direct downstream tasks, and of the groups around them."""
+    full_ids = set(task.downstream_task_ids)
+    for child in task.downstream_list if full_ids else ():
+        group = child.task_group
+        while group is not None and not group.is_root:
+            full_ids.add(str(group.group_id))
+            group = group.parent_group
+    prefixes = _list_candidate_ids(task, "")
+    return {full_id.removeprefix(prefix) for full_id in full_ids for prefix in prefixes}
 
 
 def _find_tasks_by_name(task: Operator, name: str) -> list[str]:

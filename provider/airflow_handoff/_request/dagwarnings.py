@@ -6,8 +6,8 @@ Add new findings only to ``_lint/checks.py``, because a warning fails an import 
 from __future__ import annotations
 
 import warnings
-from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from airflow_handoff.findings import is_finding_ignored
 
@@ -68,38 +68,54 @@ def _can_skip(kind: str, operator_args: Mapping[str, Any]) -> bool:
     return kind in ("approval", "branch") and not skips_nothing
 
 
-#: The function and the remedy of each finding.
+class ParseWarning(NamedTuple):
+    """One kind of finding.
+
+    :param describe: Returns the message, given a task with its kind and its arguments.
+    :param needs_mapped_task: Whether it is about the items of a mapped task.
+    """
+
+    describe: Callable[[Operator, str, Mapping[str, Any]], str | None]
+    remedy: str
+    needs_mapped_task: bool = False
+
+    def applies_to(self, task: Operator) -> bool:
+        """Return whether a task can have this finding."""
+        return (
+            not self.needs_mapped_task or task.is_mapped or task.get_closest_mapped_task_group() is not None
+        )
+
+
 WARNINGS = {
-    "never-superseded": (describe_blocked_superseding, "Raise max_active_runs."),
-    "unmatched-items": (
+    "never-superseded": ParseWarning(describe_blocked_superseding, "Raise max_active_runs."),
+    "unmatched-items": ParseWarning(
         describe_unmatched_items,
         "Expand over the same lists in the same order of arguments, or over the output of @task.approval.",
+        needs_mapped_task=True,
     ),
-    "runs-for-rejected-items": (
+    "runs-for-rejected-items": ParseWarning(
         describe_rejected_items,
         "Put the approval and all steps in one mapped task group with the default trigger rule, or expand "
         "each step over the output of the previous one.",
+        needs_mapped_task=True,
     ),
-    "outlets-on-approval": (describe_outlets, "Move them to a downstream task."),
+    "outlets-on-approval": ParseWarning(describe_outlets, "Move them to a downstream task."),
 }
 
 
 def build_warning(name: str, task: Operator, kind: str, operator_args: Mapping[str, Any]) -> str | None:
     """Return a finding with its remedy, if it applies to a task that does not silence it."""
-    describe, remedy = WARNINGS[name]
-    message = describe(task, kind, operator_args)
+    warning = WARNINGS[name]
+    message = warning.describe(task, kind, operator_args)
     dag = task.get_dag()
     parsed_task = dag.task_dict.get(task.task_id, task) if dag else task
-    return f"{message} {remedy}" if message and not is_finding_ignored(parsed_task, name) else None
+    return f"{message} {warning.remedy}" if message and not is_finding_ignored(parsed_task, name) else None
 
 
 def warn_about_task(task: Operator, kind: str, operator_args: Mapping[str, Any]) -> None:
     """Attribute each warning to the Dag's file. These checks run after its code, so no frame refers to it."""
     dag = task.get_dag()
     filename = dag.fileloc if dag else __file__
-    is_mapped = task.is_mapped or task.get_closest_mapped_task_group() is not None
-    for name in WARNINGS:
-        if name.endswith("-items") and not is_mapped:
-            continue
-        if message := build_warning(name, task, kind, operator_args):
+    for name, warning in WARNINGS.items():
+        if warning.applies_to(task) and (message := build_warning(name, task, kind, operator_args)):
             warnings.warn_explicit(f"Dag {task.dag_id!r}: {message}", UserWarning, filename, lineno=1)

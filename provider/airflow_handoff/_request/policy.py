@@ -114,15 +114,23 @@ def is_templated_field(name: str, value: object) -> bool:
     return name in FIELDS and name not in (*_CALLABLE_FIELDS, "business_hours", "comment")
 
 
-def list_nested_values(value: object) -> list[object]:
-    """Return the single values in an argument, including those of its groups and escalation steps."""
-    if isinstance(value, Group | EscalationStep | ApprovalPolicy):
-        value = vars(value)
-    if isinstance(value, Mapping):
-        value = list(value.values())
-    if isinstance(value, list | tuple | set | frozenset):
-        return [nested for item in value for nested in list_nested_values(item)]
-    return [value]
+def list_nested_values(value: object) -> list[Any]:
+    """Return the single values in an argument, in order, including those of its groups and escalation steps.
+
+    A container that occurs twice, or contains itself, is read once.
+    """
+    values = []
+    unvisited = [value]
+    visited: dict[int, object] = {}
+    while unvisited:
+        item = unvisited.pop()
+        nested = vars(item) if isinstance(item, Group | EscalationStep | ApprovalPolicy) else item
+        if not isinstance(nested, Mapping | list | tuple | set | frozenset):
+            values.append(item)
+        elif id(item) not in visited:
+            visited[id(item)] = item
+            unvisited += nested.values() if isinstance(nested, Mapping) else nested
+    return values[::-1]
 
 
 def _pop_callables(fields: dict[str, Any]) -> dict[str, Any]:

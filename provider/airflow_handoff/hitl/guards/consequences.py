@@ -262,8 +262,7 @@ def _add_condition(result: States, condition: States) -> States:
 def _picks_paths(task: Node) -> bool:
     """Return whether a task can follow some of its children and skip the others."""
     if task.kind == "decision":
-        is_approval = "reject_policy" in task.arguments.get("template_fields", ())
-        return not is_approval or (task.rules.on_reject or "").startswith(BRANCH)
+        return task.rules.kind != "approval" or (task.rules.on_reject or "").startswith(BRANCH)
     return branches.can_skip_tasks(task) and branches.classify_branch(task) != "short circuit"
 
 

@@ -128,8 +128,7 @@ def infer_rejection_routing(graph: Graph, approval: Node, rules: TaskRules | Non
     branch = rules.on_reject or ""
     is_branch = branch.startswith(BRANCH)
     if is_branch:
-        # The name of the task or group may be relative to an enclosing group.
-        followed |= {name for name in approval.children if f".{branch.removeprefix(BRANCH)}." in f".{name}."}
+        followed.update(approval.find_branch_tasks(branch.removeprefix(BRANCH)))
     for name in list(followed):
         followed |= graph.find_relatives(name, upstream=False)
     without_result = {approval.task_id} if withholds_result(approval.arguments) else set()

@@ -127,7 +127,7 @@ def simulate_decisions(graph: Graph, node: Node, question: QuestionKind) -> dict
             decisions.pop(REJECT, None)
         return decisions
     mapping = dict(rules.options_mapping)
-    branches = {option: _find_branch(node, mapping.get(option, option)) for option in options}
+    branches = {option: node.find_branch_tasks(mapping.get(option, option)) for option in options}
     return {option: _follow_branch(graph, node, branch) for option, branch in branches.items() if branch}
 
 
@@ -136,7 +136,7 @@ def _simulate_approval(graph: Graph, node: Node, rules: TaskRules) -> dict[str, 
     passes = InstanceDecision("success")
     if on_reject == CONTINUE:
         return {APPROVE: passes, REJECT: passes}
-    branch = _find_branch(node, on_reject.removeprefix(BRANCH)) if on_reject.startswith(BRANCH) else None
+    branch = node.find_branch_tasks(on_reject.removeprefix(BRANCH)) if on_reject.startswith(BRANCH) else None
     if branch == []:
         return {}
     approval = (
@@ -154,15 +154,3 @@ def _follow_branch(graph: Graph, node: Node, branch: Sequence[str], policy: str 
     """Exclude the other children, except for the joins downstream of the branch."""
     followed = set(branch).union(*(graph.find_relatives(name, upstream=False) for name in branch))
     return InstanceDecision("success", Routing(node.children - followed, reject_policy=policy))
-
-
-def _find_branch(node: Node, name: str) -> list[str]:
-    """Return the children that a task or group ID names. It may be relative to an enclosing group."""
-    group_ids = node.task_id.split(".")[:-1]
-    for depth in (0, *range(len(group_ids), 0, -1)):
-        candidate = ".".join([*group_ids[:depth], name])
-        if candidate in node.children:
-            return [candidate]
-        if members := [child for child in node.children if child.startswith(f"{candidate}.")]:
-            return members
-    return []

@@ -14,7 +14,7 @@ import msgspec
 from airflow_handoff._schema.envelopes import list_serialized_tasks, unwrap_mapping
 from airflow_handoff._schema.formats import FormatTooNew
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.hitl.guards import stored_rules
+from airflow_handoff.hitl.guards import branch_names, stored_rules
 from airflow_handoff.hitl.task_rules import TaskRules
 
 #: A ``request`` only collects an answer. A ``decision`` is an approval or a branch, whose answer can exclude
@@ -84,6 +84,10 @@ class Node:
     def rules(self) -> TaskRules:
         """The effective arguments of a HITL task."""
         return stored_rules.read_task_rules(self.arguments)
+
+    def find_branch_tasks(self, name: str) -> list[str]:
+        """Return the tasks that an option or ``on_reject`` of a HITL task names."""
+        return branch_names.find_branch_tasks(self.task_id, self.children, self.rules, name)
 
 
 class Graph:

@@ -6,6 +6,8 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
+import msgspec
+
 from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff.hitl.policy import FIELDS
 from airflow_handoff.hitl.task_rules import (
@@ -40,7 +42,10 @@ def read_task_rules(fields: Mapping[str, Any]) -> TaskRules:
     :raises FormatTooNew: If a later release wrote its record.
     """
     record = find_record(fields)
-    return derive_task_rules(fields) if record is None else TaskRules.parse(record)
+    rules = derive_task_rules(fields) if record is None else TaskRules.parse(record)
+    if rules.kind is None and "reject_policy" in fields.get("template_fields", ()):  # Stored before 0.8.
+        return msgspec.structs.replace(rules, kind="approval")
+    return rules
 
 
 def derive_task_rules(fields: Mapping[str, Any]) -> TaskRules:

@@ -16,6 +16,7 @@ from airflow_handoff._store.records import SUSPENDED_STATES, RequestRecord
 from airflow_handoff.compat.params import list_inherited_params
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates
+from airflow_handoff.hitl.guards.branch_names import find_branch_tasks
 from airflow_handoff.hitl.guards.stored_rules import merge_serialized_fields, read_task_rules
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import FormField, Respondent
@@ -99,17 +100,18 @@ def _has_typed_template(task: Any, field: FormField) -> bool:
 
 
 def _list_relative_branches(fields: Mapping[str, Any], task: Any, state: RequestState) -> list[str]:
-    """Return the branches that are named without the ID of their task group."""
-    rules = TaskRules.parse(state.routing) if state.routing else read_task_rules(fields)
-    mapping = dict(rules.options_mapping)
-    targets = [mapping.get(option, option) for option in state.question.options]
-    paths = [f"{task_id}." for task_id in task.downstream_task_ids]
-    return [
-        name
-        for name in targets
-        if any(f".{name}." in path for path in paths)
-        and not any(path.startswith(f"{name}.") for path in paths)
-    ]
+    """Return the names that mean other tasks to the standard provider, which knows only full IDs."""
+    task_rules = read_task_rules(fields)
+    routing = TaskRules.parse(state.routing) if state.routing else task_rules
+    mapping = dict(routing.options_mapping)
+    groups = task.dag.task_group.get_task_group_dict()
+    relative_names = []
+    for name in (mapping.get(option, option) for option in state.question.options):
+        task_ids = find_branch_tasks(task.task_id, task.downstream_task_ids, task_rules, name)
+        standard_ids = {member.task_id for member in groups[name].iter_tasks()} if name in groups else {name}
+        if not standard_ids.issuperset(task_ids):
+            relative_names.append(name)
+    return relative_names
 
 
 def _serialize_form(state: RequestState) -> dict[str, Any]:
