@@ -9,9 +9,10 @@ import os
 import pkgutil
 import re
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
+from unittest import mock
 
 if TYPE_CHECKING:
     from airflow.sdk import DAG
@@ -28,11 +29,17 @@ _added_paths: list[str] = []
 
 
 class ImportFailure(NamedTuple):
-    """Why a Dag file cannot be imported. An error from a check of the complete Dag has no *line*."""
+    """Why a Dag file cannot be imported. An error from a check of the complete Dag has no *line*.
+
+    :param frame_files: The files of the traceback.
+    """
 
     file: Path
     line: int | None
     cause: str
+    dags_folder: Path
+    traceback: str = ""
+    frame_files: tuple[Path, ...] = ()
 
 
 def remember_dags_folders() -> None:
@@ -48,18 +55,15 @@ def import_dags(paths: Iterable[Path]) -> tuple[list[DAG], list[ImportFailure]]:
     """Import files, and the files of folders that ``.airflowignore`` and Airflow's safe mode leave."""
     remember_dags_folders()
     bags: dict[Path, Any] = {}
-    with _keep_tracebacks():
+    with _set_environment(_TRACEBACK_SETTINGS), _accept_any_executor():
         for path in map(Path.resolve, paths):
             folders = _list_import_folders(path)
             _add_to_import_path(folders)
             if folders[0] not in bags:
                 bags[folders[0]] = _create_bag(folders[0])
             bag = bags[folders[0]]
-            if path.is_dir():
-                has_examples = "include_examples" in inspect.signature(bag.collect_dags).parameters
-                bag.collect_dags(path, **{"include_examples": False} if has_examples else {})
-            else:
-                bag.process_file(str(path), safe_mode=False)
+            with _use_dags_folder(folders[0]):
+                _import_path(bag, path, folders[0])
     dags = {(dag.fileloc, dag.dag_id): dag for bag in bags.values() for dag in bag.dags.values()}
     failures = [
         _parse_import_error(folder, folder / name, str(error))
@@ -70,20 +74,71 @@ def import_dags(paths: Iterable[Path]) -> tuple[list[DAG], list[ImportFailure]]:
     return [dags[key] for key in sorted(dags)], failures
 
 
+def _import_path(bag: Any, path: Path, dags_folder: Path) -> None:
+    from airflow.configuration import conf
+
+    if not path.is_dir():
+        bag.process_file(str(path), safe_mode=False)
+    elif path != dags_folder and (files := _list_unignored_files(path, dags_folder)):
+        for file in files:
+            bag.process_file(str(file), safe_mode=conf.getboolean("core", "dag_discovery_safe_mode"))
+    else:
+        has_examples = "include_examples" in inspect.signature(bag.collect_dags).parameters
+        bag.collect_dags(path, **{"include_examples": False} if has_examples else {})
+
+
+def _list_unignored_files(folder: Path, dags_folder: Path) -> list[Path]:
+    """Return the files of a subfolder that are left by each ``.airflowignore``, including those above it."""
+    from airflow.configuration import conf
+
+    try:
+        from airflow._shared.module_loading import find_path_from_directory
+    except ImportError:  # Airflow 3.1
+        from airflow.utils.file import find_path_from_directory  # type: ignore[no-redef]
+
+    syntax = conf.get("core", "dag_ignore_file_syntax", fallback="glob")
+    files = map(Path, find_path_from_directory(str(dags_folder), ".airflowignore", syntax))
+    return sorted(file for file in files if file.is_relative_to(folder) and file.suffix in (".py", ".zip"))
+
+
+def _load_dagbag_module() -> Any:
+    try:
+        return importlib.import_module("airflow.dag_processing.dagbag")
+    except ImportError:  # Airflow 3.1
+        return importlib.import_module("airflow.models.dagbag")
+
+
+@contextlib.contextmanager
+def _accept_any_executor() -> Iterator[None]:
+    """Skip Airflow's check of each task's executor, which only the site's configuration may have."""
+    with mock.patch.object(_load_dagbag_module(), "_validate_executor_fields", create=True):
+        yield
+
+
+@contextlib.contextmanager
+def _use_dags_folder(folder: Path) -> Iterator[None]:
+    """Let a Dag file find other files through the setting for the Dags folder."""
+    from airflow import settings
+
+    if folder in _configured_folders:
+        yield
+        return
+    with (
+        _set_environment({"AIRFLOW__CORE__DAGS_FOLDER": str(folder)}),
+        mock.patch.object(settings, "DAGS_FOLDER", str(folder)),
+    ):
+        yield
+
+
 def _create_bag(folder: Path) -> Any:
     """Return an empty ``DagBag`` that also keeps the error of each invalid Dag, not only one per file."""
     from airflow.exceptions import AirflowClusterPolicySkipDag
 
-    try:
-        from airflow.dag_processing.dagbag import DagBag
-    except ImportError:  # Airflow 3.1
-        from airflow.models.dagbag import DagBag  # type: ignore[no-redef]
-
-    class RecordingDagBag(DagBag):
+    class RecordingDagBag(_load_dagbag_module().DagBag):  # type: ignore[misc]
         def __init__(self) -> None:
             super().__init__(dag_folder=folder, collect_dags=False)
             if hasattr(self, "_importer_registry"):  # The shared importers cache the depth of tracebacks.
-                self._importer_registry = self._importer_registry.from_config()
+                self._importer_registry: Any = self._importer_registry.from_config()
             self.dag_errors: dict[str, list[str]] = {}
 
         def bag_dag(self, dag: DAG) -> None:
@@ -132,13 +187,14 @@ def _forget_module(name: str, folders: list[str]) -> None:
 
 
 @contextlib.contextmanager
-def _keep_tracebacks() -> Iterator[None]:
-    previous = {name: os.environ[name] for name in _TRACEBACK_SETTINGS if name in os.environ}
-    os.environ.update(_TRACEBACK_SETTINGS)
+def _set_environment(variables: Mapping[str, str]) -> Iterator[None]:
+    """Restore only these variables afterwards, because a Dag file may set others for its tasks."""
+    previous = {name: os.environ[name] for name in variables if name in os.environ}
+    os.environ.update(variables)
     try:
         yield
     finally:
-        for name in _TRACEBACK_SETTINGS:
+        for name in variables:
             os.environ.pop(name, None)
         os.environ.update(previous)
 
@@ -147,7 +203,7 @@ def _parse_import_error(dags_folder: Path, file: Path, text: str) -> ImportFailu
     """Reduce a traceback, which Airflow keeps only as text, to the whole exception and its origin."""
     frames = list(_FRAME.finditer(text))
     if not frames:
-        return ImportFailure(file, None, text.strip())
+        return ImportFailure(file, None, text.strip(), dags_folder, text)
     cause = text[frames[-1].end() :].strip()
     own_frames = [
         frame
@@ -157,4 +213,5 @@ def _parse_import_error(dags_folder: Path, file: Path, text: str) -> ImportFailu
     if own_frames and Path(own_frames[-1]["file"]) != file:
         cause += f"\nRaised in {own_frames[-1]['file']}:{own_frames[-1]['line']}"
     lines = [int(frame["line"]) for frame in frames if Path(frame["file"]) == file]
-    return ImportFailure(file, lines[-1] if lines else None, cause)
+    frame_files = tuple(Path(frame["file"]) for frame in frames)
+    return ImportFailure(file, lines[-1] if lines else None, cause, dags_folder, text, frame_files)

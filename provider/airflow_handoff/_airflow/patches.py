@@ -367,9 +367,10 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
     "Tests": (
         Patch(
             "test-runner",
-            ("_airflow.dagtest", "_airflow.inprocess", "testing.programs"),
-            "Patches the `dag.test()` loop, the in-process API server, settings and stub execution.",
-            "Implements the `human` fixture and `handoff test`.",
+            ("_airflow.dagfiles", "_airflow.dagtest", "_airflow.inprocess", "testing.programs"),
+            "Patches the `dag.test()` loop, the in-process API server, settings, the check of executors and "
+            "stub execution.",
+            "Implements the `human` fixture, `handoff test` and `handoff check`.",
             requires=("airflow.sdk.definitions.dag:_run_task", "airflow.models.dagrun:DagRun.update_state"),
             reach="internal",
         ),

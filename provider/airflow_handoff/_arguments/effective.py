@@ -24,7 +24,11 @@ from airflow.sdk import BaseOperator
 
 from airflow_handoff._arguments.attributes import BaseHITLOperator
 from airflow_handoff._request.policy import is_templated_field
-from airflow_handoff.compat.structure import MappedOperator, can_override_partial
+from airflow_handoff.compat.structure import (
+    MappedOperator,
+    can_override_partial,
+    is_default_execution_timeout,
+)
 from airflow_handoff.hitl.policy_fields import FIELDS, ApprovalPolicy
 
 if TYPE_CHECKING:
@@ -34,6 +38,8 @@ if TYPE_CHECKING:
 
 #: The attribute of a task that has the values from ``set_argument``, by name.
 ENFORCED_ATTRIBUTE = "_handoff_enforced"
+#: The attribute of a mapped task that has the ``execution_timeout`` which its Dag has passed.
+PASSED_TIMEOUT_ATTRIBUTE = "_handoff_execution_timeout"
 
 
 class Expanded(msgspec.Struct, frozen=True):
@@ -142,6 +148,8 @@ def _read_attribute(task: Operator, name: str) -> Any:
 def read_mapped_arguments(task: MappedOperator, names: Collection[str]) -> dict[str, Any]:
     """Return the arguments of a mapped task, without those from ``set_argument``."""
     values = flatten_arguments(merge_default_args(task.dag, task.task_group, task.partial_kwargs))
+    if values.get("response_timeout") is None:  # The constructor of each instance does the same.
+        values["response_timeout"] = get_passed_execution_timeout(task)
     expand_input = task.expand_input.value
     fixed_args = {} if can_override_partial(task) else flatten_arguments(task.partial_kwargs)
     for name, candidates in _list_candidates(expand_input, names).items():
@@ -155,6 +163,12 @@ def read_mapped_arguments(task: MappedOperator, names: Collection[str]) -> dict[
     for name in getattr(task.operator_class, "FIXED_ARGS", ()):
         values.pop(name, None)  # In default_args, these are meant for other operators.
     return values
+
+
+def get_passed_execution_timeout(task: Operator) -> Any:
+    """Return the ``execution_timeout`` that the Dag has passed, unlike a default or a cluster policy's."""
+    timeout = vars(task).get(PASSED_TIMEOUT_ATTRIBUTE, task.execution_timeout)
+    return None if is_default_execution_timeout(timeout) else timeout
 
 
 def _list_candidates(expand_input: object, names: Collection[str]) -> dict[str, list[object]]:

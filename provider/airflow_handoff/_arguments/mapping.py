@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING, Any
 from airflow.sdk import BaseOperator, XComArg
 
 from airflow_handoff._arguments.effective import (
+    PASSED_TIMEOUT_ATTRIBUTE,
+    flatten_arguments,
     list_argument_names,
     list_possible_values,
     merge_default_args,
@@ -16,7 +18,7 @@ from airflow_handoff._arguments.effective import (
 )
 from airflow_handoff._request import arguments, literals
 from airflow_handoff._request import policy as policies
-from airflow_handoff.compat.structure import MappedOperator, is_default_execution_timeout
+from airflow_handoff.compat.structure import MappedOperator
 from airflow_handoff.hitl.policy_fields import FIELDS
 
 if TYPE_CHECKING:
@@ -34,8 +36,6 @@ CHECKED_ARGUMENTS = (
 )
 #: The maximum number of instances to validate.
 MAX_CHECKED_INSTANCES = 10_000
-#: The attribute of a mapped task that has the ``execution_timeout`` which its Dag has passed.
-_PASSED_TIMEOUT = "_handoff_execution_timeout"
 
 
 def iter_instance_arguments(
@@ -86,7 +86,13 @@ def add_prerequisites(
     if kind != "entry":  # An entry has defaults of its own.
         names.append("defaults")
     merged_args = merge_default_args(partial_kwargs["dag"], partial_kwargs["task_group"], operator_args)
-    return {name: merged_args[name] for name in names if name in merged_args} | dict(operator_args)
+    inherited = {name: merged_args[name] for name in names if name in merged_args}
+    # These can make a quorum reachable. Each instance validates them.
+    inherited |= {name: UNKNOWN for name in ("assigned_users", "groups", "escalation") if name in merged_args}
+    has_timeout_action = flatten_arguments(operator_args).get("on_timeout") is not None
+    if has_timeout_action and merged_args.get("execution_timeout") is not None:
+        inherited.setdefault("response_timeout", UNKNOWN)
+    return inherited | dict(operator_args)
 
 
 def keep_default_args(operator_class: type, partial_kwargs: dict[str, Any], default_args: Any) -> None:
@@ -99,7 +105,7 @@ def keep_default_args(operator_class: type, partial_kwargs: dict[str, Any], defa
 def finish_mapped_task(task: MappedOperator) -> None:
     """Do what the constructor does for a plain task. The Dag is complete, and no cluster policy has run."""
     add_dependencies(task)
-    vars(task).setdefault(_PASSED_TIMEOUT, task.partial_kwargs.get("execution_timeout"))
+    vars(task).setdefault(PASSED_TIMEOUT_ATTRIBUTE, task.partial_kwargs.get("execution_timeout"))
 
 
 def add_dependencies(task: Operator) -> None:
@@ -121,11 +127,3 @@ def find_mapped_task(instance: BaseOperator) -> MappedOperator | None:
     dag = instance.get_dag()
     task = dag.task_dict.get(instance.task_id) if dag else None
     return task if isinstance(task, MappedOperator) else None
-
-
-def get_passed_execution_timeout(instance: BaseOperator) -> Any:
-    """Return the ``execution_timeout`` that the Dag has passed, unlike a default or a cluster policy's."""
-    timeout = instance.execution_timeout
-    if (task := find_mapped_task(instance)) is not None:
-        timeout = vars(task).get(_PASSED_TIMEOUT, timeout)
-    return None if is_default_execution_timeout(timeout) else timeout

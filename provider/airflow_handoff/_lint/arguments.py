@@ -12,23 +12,36 @@ from airflow_handoff._arguments import effective, mapping, overrides, spelling
 from airflow_handoff._lint.tasks import (
     Problems,
     RequestTask,
+    is_request,
     is_uncalled_task,
-    list_names_in_function,
 )
+from airflow_handoff._lint.timeouts import predict_timeout_action
 from airflow_handoff._request import conditions
 from airflow_handoff._request.arguments import is_literal
 from airflow_handoff.compat.structure import MappedOperator
 from airflow_handoff.hitl.policy import FIELDS
+from airflow_handoff.hitl.policy_fields import APPROVAL_ONLY
+from airflow_handoff.hitl.question import APPROVE
 from airflow_handoff.suggestions import format_suggestion
 
 if TYPE_CHECKING:
     from airflow_handoff._lint.dag import CheckedDag
 
+#: The values with which these arguments change nothing.
+_NEUTRAL_VALUES = {
+    "allow_self_approval": True,
+    "comment": False,
+    "on_reject": "skip",
+    "required_approvals": 1,
+    "required_rejections": 1,
+    "supersede": False,
+}
+
 
 def find_lenient_conversation(request: RequestTask) -> Problems:
     """A ``@task.asking`` does not set ``strict``."""
     is_unset = request.decorator_name == "@task.asking" and request.arguments.get("strict") is None
-    if is_unset and "strict" not in list_names_in_function(request.task):
+    if is_unset and "strict" not in request.function_code.names:
         yield (
             request.task,
             f"An answer to {request.task_id} still applies if its question changes afterwards.",
@@ -112,8 +125,8 @@ def _validate_policy(request: RequestTask) -> None:
     is_expanded = any(
         isinstance(request.arguments.get(name), effective.Expanded) for name in (*FIELDS, "fail_on_reject")
     )
-    if request.task.is_mapped and (is_subclass or is_expanded or request.kind != "approval"):
-        return  # Its constructor or its input can add arguments.
+    if is_expanded or (request.task.is_mapped and (is_subclass or request.kind != "approval")):
+        return  # Its own code or its input can add arguments.
     operator_args = _read_given_arguments(request)
     operator_args.pop("options", None)
     mapping.check_known_arguments(request.kind, operator_args)
@@ -157,5 +170,61 @@ def find_misspelled_defaults(dag: CheckedDag) -> Problems:
 
 
 def _list_default_names(request: RequestTask) -> set[str]:
-    inherited = effective.merge_default_args(request.dag, request.task.task_group, {})
-    return {*inherited, *getattr(request.task, "_default_arg_names", ())}
+    return {*_read_inherited_arguments(request), *getattr(request.task, "_default_arg_names", ())}
+
+
+def _read_inherited_arguments(request: RequestTask) -> dict[str, Any]:
+    return effective.merge_default_args(request.dag, request.task.task_group, {})
+
+
+def find_ignored_rules(dag: CheckedDag) -> Problems:
+    """A task of the standard provider has a rule in ``default_args`` that only Handoff applies."""
+    requests = [request for request in dag.requests if request.is_standard]
+    other_classes = {
+        effective.get_operator_class(task) for task in dag.tasks if requests and not is_request(task)
+    }
+    # Another operator may have an argument of the same name, such as comment.
+    rule_names = set(FIELDS).difference(*map(spelling.list_accepted_arguments, other_classes))
+    for request in requests:
+        ignored_names = rule_names - spelling.list_accepted_arguments(request.operator_class)
+        if request.kind != "approval":
+            ignored_names -= APPROVAL_ONLY
+        inherited = effective.flatten_arguments(_read_inherited_arguments(request))
+        names = [
+            name
+            for name, value in sorted(inherited.items())
+            if name in ignored_names and value not in (None, _NEUTRAL_VALUES.get(name))
+        ]
+        if names:
+            listed = ", ".join(names)
+            yield (
+                request.task,
+                f"{request.task_id} is the standard provider's, which ignores {listed} in default_args.",
+            )
+
+
+def find_inherited_timeouts(request: RequestTask) -> Problems:
+    """``execution_timeout`` in ``default_args`` is the deadline at which ``defaults="Approve"`` approves."""
+    inherited = _read_inherited_arguments(request).get("execution_timeout")
+    if (
+        request.kind != "approval"
+        or inherited is None
+        or request.arguments["response_timeout"] is not inherited
+    ):
+        return
+    action = predict_timeout_action(request)
+    if action and action.uses_defaults and action.options == (APPROVE,) and not _has_own_timeout(request):
+        yield (
+            request.task,
+            f"{request.task_id} approves itself after {inherited}, the execution_timeout in default_args.",
+        )
+
+
+def _has_own_timeout(request: RequestTask) -> bool:
+    """Return whether ``response_timeout`` was passed too, for example as the same constant."""
+    task = request.task
+    if isinstance(task, MappedOperator):
+        given = effective.merge_default_args(request.dag, task.task_group, task.partial_kwargs)
+        return given.get("response_timeout") is not None or "response_timeout" in vars(task)
+    # The constructor removes an execution_timeout that it uses as the deadline.
+    return getattr(task, "response_timeout", None) is not None and task.execution_timeout is not None

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from airflow_handoff._lint import arguments, joins, wiring
+from airflow_handoff._lint import arguments, joins, pulls, wiring
 from airflow_handoff._lint.tasks import Problems, RequestTask, read_request
 from airflow_handoff._request import conditions, dagwarnings
 from airflow_handoff.findings import is_finding_ignored
@@ -77,6 +77,12 @@ CHECKS = (
         check_dag=wiring.find_missing_outputs,
     ),
     Check(
+        "missing-edge",
+        "Name a task that is upstream. Unlike an argument, a template or an f-string creates no edge.",
+        pulls.find_unconnected_templates,
+        pulls.find_templates_before_answers,
+    ),
+    Check(
         "uncalled-approval",
         "Pass its result, as in `pay(review())`.",
         check_dag=wiring.find_uncalled_requests,
@@ -93,7 +99,8 @@ CHECKS = (
     ),
     Check(
         "ignored-answer",
-        "Use ApprovalOperator or HITLBranchOperator, or pass its output to that task.",
+        "Pass its output to that task, or use HITLBranchOperator, or ApprovalOperator without "
+        '`on_reject="continue"`.',
         wiring.find_ignored_answers,
     ),
     Check(
@@ -103,8 +110,9 @@ CHECKS = (
     ),
     Check(
         "runs-after-rejection",
-        "Keep its default trigger rule, with approve_if instead of any branch, or set "
-        "ignore_downstream_trigger_rules=True on the approval. Give a report the trigger rule all_done.",
+        "Keep its default trigger rule, with approve_if instead of a branch around the approval, or set "
+        "ignore_downstream_trigger_rules=True on the approval. After a later branch, use "
+        "none_failed_min_one_success. Give a report the trigger rule all_done.",
         check_dag=joins.find_joins_after_rejection,
     ),
     Check(
@@ -128,6 +136,16 @@ CHECKS = (
         "asking-not-strict",
         "Set strict=True to fail instead, or strict=False if that is harmless.",
         arguments.find_lenient_conversation,
+    ),
+    Check(
+        "inherited-timeout",
+        "Set response_timeout if that is intended. Otherwise remove defaults, or set execution_timeout=None.",
+        arguments.find_inherited_timeouts,
+    ),
+    Check(
+        "standard-operator",
+        "Import the operator from airflow_handoff.operators.hitl.",
+        check_dag=arguments.find_ignored_rules,
     ),
     Check("misspelled-default", "Correct the name.", check_dag=arguments.find_misspelled_defaults),
     Check(

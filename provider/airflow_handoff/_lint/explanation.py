@@ -6,17 +6,17 @@ from collections.abc import Iterator, Sequence
 from datetime import timedelta
 from typing import Any
 
-from airflow_handoff._arguments.effective import Expanded
+from airflow_handoff._lint.approvers import UNKNOWN, describe_approvers
 from airflow_handoff._lint.prediction import Prediction
 from airflow_handoff._lint.tasks import RequestTask
-from airflow_handoff._request import arguments, assignees, conditions
+from airflow_handoff._lint.timeouts import has_deadline
+from airflow_handoff._request import arguments, conditions
 from airflow_handoff._text import abbreviate_names
 from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.guards.consequences import Consequences
 from airflow_handoff.hitl.question import APPROVE, REJECT
 
 _MAX_NAMES = 8
-_UNKNOWN = "depends on the run"
 _SECONDS_BY_UNIT = {"d": 86_400, "h": 3_600, "min": 60}
 
 
@@ -34,7 +34,7 @@ def format_explanation(prediction: Prediction) -> str:
     ]
     rows.append((_label_timeout(request), _describe_timeout(prediction)))
     width = max(len(label) for label, _ in rows)
-    lines = [f"{request.dag.dag_id}.{request.task_id}: {_describe_approvers(request)}"]
+    lines = [f"{request.dag.dag_id}.{request.task_id}: {describe_approvers(request)}"]
     lines += [f"  {label:<{width}}  {text}" for label, text in rows]
     lines += [f"  {note}" for note in _list_notes(prediction)]
     return "\n".join(lines)
@@ -55,64 +55,17 @@ def serialize_explanation(prediction: Prediction) -> dict[str, Any]:
         "dag_id": request.dag.dag_id,
         "task_id": request.task_id,
         "kind": request.kind,
-        "approvers": _describe_approvers(request),
+        "approvers": describe_approvers(request),
         "options": {option: outcome._asdict() for option, outcome in prediction.options.items()},
         "timeout": timeout,
+        "retries": request.retries_after_failure,
         "notes": list(_list_notes(prediction)),
     }
 
 
-def _describe_approvers(request: RequestTask) -> str:
-    given = request.arguments
-    users = request.read_question_argument("assigned_users")
-    parts = []
-    if isinstance(given.get("groups"), Expanded):
-        return f"who answers {_UNKNOWN}"
-    groups = request.list_policy_entries("groups")
-    if users is not None or not groups:
-        parts.append(_describe_quorum(given.get("required_approvals"), users))
-    parts += [f"{group['name']}: {_describe_quorum(group['required'], group['users'])}" for group in groups]
-    if groups and users is None and isinstance(given.get("required_approvals"), int):
-        parts.append(f"at least {given['required_approvals']} in all")
-    for step in request.list_policy_entries("escalation"):
-        if step["users"] is not None:
-            parts.append(f"later {'only' if step['exclusive'] else 'also'} {_describe_users(step['users'])}")
-    if given.get("allow_self_approval") is False:
-        parts.append("not the requester")
-    if (earlier := given.get("distinct_from")) and arguments.is_literal(earlier):
-        parts.append(f"not the users who answered {join_with_and(arguments.to_string_list(earlier))}")
-    return "; ".join(parts)
-
-
-def _describe_quorum(required: object, users: object) -> str:
-    count = (required or 1) if arguments.is_literal(required) else None
-    if arguments.is_literal(users) and not users:
-        if count is None:
-            return f"any users; how many {_UNKNOWN}"
-        return "any user" if count == 1 else f"any {count} users"
-    if count is None:
-        return f"{_describe_users(users)}; how many {_UNKNOWN}"
-    if count == 1 and arguments.is_literal(users):
-        references = assignees.parse_references(users)
-        if len(references) == 1 and not isinstance(references[0], assignees.AssigneeReference):
-            return _describe_users(users)
-    return f"{count} of {_describe_users(users)}"
-
-
-def _describe_users(users: object) -> str:
-    if not arguments.is_literal(users):
-        return "the users that the run computes"
-    references = assignees.parse_references(users)
-    names = [
-        str(user) if isinstance(user, assignees.AssigneeReference) else user.name or user.id
-        for user in references
-    ]
-    return join_with_and(names) if len(names) <= _MAX_NAMES else _list_names(names)
-
-
 def _describe_outcome(prediction: Prediction, outcome: Consequences, *, is_refusal: bool) -> str:
     if outcome.state is None:
-        return _UNKNOWN
+        return UNKNOWN
     _, running, skipped, stopped, uncertain = outcome
     still_running: Sequence[str] = ()
     if is_refusal:
@@ -120,7 +73,9 @@ def _describe_outcome(prediction: Prediction, outcome: Consequences, *, is_refus
         usual_ids = {*after_answer.running, *after_answer.uncertain}
         still_running = [name for name in running if name in usual_ids]
         running = tuple(name for name in running if name not in usual_ids)
-    parts = {"failed": ["fails"], "skipped": ["is skipped"]}.get(outcome.state, [])
+    parts = {"failed": [_describe_failure(prediction.request)], "skipped": ["is skipped"]}.get(
+        outcome.state, []
+    )
     if running:
         parts.append(f"runs {_list_names(running)}")
     if skipped:
@@ -130,8 +85,18 @@ def _describe_outcome(prediction: Prediction, outcome: Consequences, *, is_refus
     if still_running:
         parts.append(f"{_list_names(still_running)} still {'runs' if len(still_running) == 1 else 'run'}")
     if uncertain:
-        parts.append(f"{_UNKNOWN}: {_list_names(uncertain)}")
+        parts.append(f"{UNKNOWN}: {_list_names(uncertain)}")
     return "; ".join(parts) or "succeeds"
+
+
+def _describe_failure(request: RequestTask) -> str:
+    if retries := request.retries_after_failure:
+        return (
+            "asks again once, and then fails"
+            if retries == 1
+            else f"asks again up to {retries} times, and then fails"
+        )
+    return "fails"
 
 
 def _describe_timeout(prediction: Prediction) -> str:
@@ -147,7 +112,7 @@ def _describe_timeout(prediction: Prediction) -> str:
 
 
 def _label_timeout(request: RequestTask) -> str:
-    if request.read_question_argument("response_timeout") is None:
+    if not has_deadline(request):
         return "No answer"
     if (duration := _read_duration(request)) is None:
         return "No answer in time"
@@ -196,6 +161,13 @@ def _list_assumptions(prediction: Prediction) -> Iterator[str]:
         yield f"What runs also depends on the answer to {_list_names(parallel_ids)}."
     if request.kind == "branch" and request.arguments.get("multiple") is True:
         yield "Several options can be chosen together. Each line is about choosing only that one."
+    rejections = request.arguments.get("required_rejections")
+    if not arguments.is_literal(rejections):
+        yield f"How many rejections it takes {UNKNOWN}."
+    elif rejections not in (None, 1):
+        yield f"A rejection takes {rejections} votes, unless every assignee has voted."
+    if modules := sorted(request.function_code.unread_modules):
+        yield f"Its function imports {_list_names(modules)}, which may change the question and who answers."
     if callable(request.arguments.get("revise")):
         yield "Until the last round, a rejection asks again with a revised question."
     if request.has_custom_routing:

@@ -67,7 +67,7 @@ def _list_joins(prediction: Prediction, task_ids: tuple[str, ...]) -> Iterator[N
             continue
         if node.arguments["_is_empty"] and not node.children:
             continue
-        if prediction.is_after_branch or node.parents & prediction.upstream_ids:
+        if prediction.follows_branch(node) or node.parents & prediction.upstream_ids:
             yield node
 
 

@@ -5,14 +5,15 @@ from __future__ import annotations
 from functools import cached_property
 
 from airflow_handoff._lint.tasks import RequestTask
-from airflow_handoff._lint.timeouts import TimeoutAction, find_timeout_action
+from airflow_handoff._lint.timeouts import predict_timeout_action
 from airflow_handoff._request.arguments import is_literal, to_string_list
 from airflow_handoff._request.expansion import build_index_matcher
 from airflow_handoff.hitl.guards import branches, forecast
-from airflow_handoff.hitl.guards.consequences import Consequences, OpenRequest
+from airflow_handoff.hitl.guards.consequences import Consequences, OpenRequest, picks_paths
 from airflow_handoff.hitl.guards.evidence import InstanceDecision
-from airflow_handoff.hitl.guards.graph import Graph
+from airflow_handoff.hitl.guards.graph import Graph, Node
 from airflow_handoff.hitl.question import APPROVE, REJECT
+from airflow_handoff.hitl.timeouts import TimeoutAction
 
 #: Stands for all options of a request that only collects an answer, or whose options are computed.
 ANY_ANSWER = "Any answer"
@@ -37,7 +38,7 @@ class Prediction:
         self.options = {
             option: forecasts.get(option) or self._follow_decision(None) for option in question.options
         }
-        action = find_timeout_action(request)
+        action = predict_timeout_action(request)
         #: The options that a timeout chooses.
         self.timeout_options = action.options if action else ()
         #: ``None`` if the request has no deadline.
@@ -48,8 +49,16 @@ class Prediction:
         """The tasks before the request."""
         return self.graph.find_relatives(self.node.task_id, upstream=True)
 
+    def follows_branch(self, join: Node) -> bool:
+        """Return whether a branch goes around the request, or comes before a join after or beside it."""
+        if self._is_after_branch:
+            return True
+        ancestor_ids = self.graph.find_relatives(join.task_id, upstream=True)
+        other_ids = ancestor_ids - self.upstream_ids - {self.node.task_id}
+        return any(picks_paths(self.graph.nodes[name]) for name in other_ids)
+
     @cached_property
-    def is_after_branch(self) -> bool:
+    def _is_after_branch(self) -> bool:
         """Whether a branch or a short circuit can go around the request."""
         plain_branches = branches.find_branches(self.graph).values()
         return bool(self.assumed_branches) or any(

@@ -14,7 +14,7 @@ from airflow.sdk import TaskGroup, XComArg
 
 from airflow_handoff._arguments import effective, record
 from airflow_handoff._lint.tasks import RequestTask
-from airflow_handoff._lint.timeouts import find_timeout_action
+from airflow_handoff._lint.timeouts import predict_timeout_action
 from airflow_handoff._request.arguments import is_literal
 from airflow_handoff.compat.structure import MappedOperator, is_loop, is_mapped_group, list_expand_inputs
 from airflow_handoff.hitl import task_rules
@@ -68,7 +68,7 @@ def _describe_request(request: RequestTask) -> dict[str, Any]:
     unknown = [name for name, value in values.items() if request.has_custom_routing or not is_literal(value)]
     rules = task_rules.build_task_rules(values, unknown)
     rules = record.add_structure(rules, request.task, request.kind, request.arguments)
-    timeout = find_timeout_action(request)
+    timeout = predict_timeout_action(request)
     can_end_unanswered = request.kind == "callback" or (timeout and not timeout.options)
     return {
         "template_fields": ["approval_key", "assigned_users", "policy"],

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import functools
-import inspect
 from collections.abc import Iterator
-from types import CodeType
 from typing import TYPE_CHECKING, Any, cast
 
 from airflow.sdk import XComArg
 
-from airflow_handoff._arguments import effective
+from airflow_handoff._arguments import effective, spelling
+from airflow_handoff._lint import code, templates
 from airflow_handoff._request.policy import list_nested_values, split_policy
 from airflow_handoff.compat.structure import MappedOperator, list_expand_inputs
 from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.hitl.policy_fields import FIELDS
 
 if TYPE_CHECKING:
     from airflow.sdk import DAG
@@ -44,11 +44,12 @@ _STANDARD_ARGUMENTS = (
     "response_timeout",
     "subject",
 )
+_STARTING_METHODS = ("render_template_fields", "pre_execute", "execute")
 _ROUTING_METHODS = ("execute_complete", "skip", "skip_all_except", "do_branch", "process_trigger_event_error")
 
 
 class RequestTask:
-    """A HITL task with its effective arguments."""
+    """A HITL task with its effective arguments. One that its own class may replace is ``Expanded``."""
 
     def __init__(self, task: Operator, kind: RequestKind) -> None:
         self.task = task
@@ -58,9 +59,13 @@ class RequestTask:
         self.kind = kind
         self.operator_class: Any = effective.get_operator_class(task)
         self.is_standard = not hasattr(self.operator_class, "_policy_arguments")
-        self.arguments = effective.read_arguments(task, _STANDARD_ARGUMENTS if self.is_standard else None)
-        if self.is_standard and self.arguments["response_timeout"] is None:  # Its name in older versions.
-            self.arguments["response_timeout"] = task.execution_timeout
+        self.arguments = (
+            _read_standard_arguments(task) if self.is_standard else effective.read_arguments(task)
+        )
+        for name in _list_replaced_arguments(task) & self.arguments.keys():
+            self.arguments[name] = effective.Expanded(
+                None, effective.list_possible_values(self.arguments[name])
+            )
 
     @property
     def dag(self) -> DAG:
@@ -77,17 +82,22 @@ class RequestTask:
         """Whether a subclass acts on the answer itself."""
         return any(
             not vars(cls).keys().isdisjoint(_ROUTING_METHODS)
-            for cls in self.operator_class.__mro__
-            if not cls.__module__.startswith(("airflow.", "airflow_handoff."))
+            for cls in code.list_custom_classes(self.operator_class)
         )
+
+    @property
+    def retries_after_failure(self) -> int:
+        """How often it asks again after a timeout or a rejection has failed it. Handoff's never do."""
+        return (self.task.retries or 0) if self.is_standard else 0
 
     def is_computed(self, name: str) -> bool:
         """Return whether its function seems to set an argument, in a ``Question`` or a call of ``ask``."""
-        return name in self._function_names and name not in effective.get_enforced_arguments(self.task)
+        return name in self.function_code.names and name not in effective.get_enforced_arguments(self.task)
 
     @functools.cached_property
-    def _function_names(self) -> set[str]:
-        return list_names_in_function(self.task)
+    def function_code(self) -> code.CodeSummary:
+        """What its decorated function refers to."""
+        return code.summarize_code([getattr(self.task, "python_callable", None)])
 
     def read_question_argument(self, name: str) -> Any:
         """Return an argument, or a placeholder that is not a literal if its function may replace it."""
@@ -103,6 +113,25 @@ class RequestTask:
             return list(split_policy({name: self.arguments.get(name) or ()}).fields[name])
         except InvalidQuestion:
             return []
+
+
+def _read_standard_arguments(task: Operator) -> dict[str, Any]:
+    accepted = spelling.list_accepted_arguments(effective.get_operator_class(task))
+    values = effective.read_arguments(task, accepted.intersection(_STANDARD_ARGUMENTS))
+    if not values.get("response_timeout"):  # Its name in older versions.
+        values["response_timeout"] = task.execution_timeout
+    return dict.fromkeys(_STANDARD_ARGUMENTS) | values
+
+
+def _list_replaced_arguments(task: Operator) -> set[str]:
+    """Return the arguments that a subclass seems to set once the task runs."""
+    methods = ("__init__", *_STARTING_METHODS) if task.is_mapped else _STARTING_METHODS
+    names = set(code.summarize_methods(effective.get_operator_class(task), methods).names)
+    if "policy" in names:
+        names.update(FIELDS)
+    if "execution_timeout" in names and task.is_mapped:
+        names.add("response_timeout")
+    return names - effective.get_enforced_arguments(task).keys()
 
 
 @functools.lru_cache(maxsize=1024)
@@ -144,25 +173,20 @@ def find_source_ids(values: list[Any]) -> set[str]:
 
 
 def may_read_output(task: Operator, source_id: str) -> bool:
-    """Return whether a task takes an XCom of another as an argument, or seems to pull one."""
+    """Return whether a task takes an XCom of another, or its templates or its code may pull one."""
     values = list_inputs(task)
     if source_id in find_source_ids(values):
         return True
-    if any(isinstance(value, str) and "xcom" in value and source_id in value for value in values):
-        return True
-    return "xcom_pull" in list_names_in_function(task)
-
-
-def list_names_in_function(task: Operator) -> set[str]:
-    """Return the names, keywords and strings in the code of a task's Python function, if it has one."""
-    function = getattr(task, "python_callable", None)
-    codes = [getattr(inspect.unwrap(function), "__code__", None)] if function else []
-    names: set[str] = set()
-    for code in codes:
-        constants = list_nested_values([code.co_names, code.co_consts]) if code else []
-        names.update(constant for constant in constants if isinstance(constant, str))
-        codes += [constant for constant in constants if isinstance(constant, CodeType)]
-    return names
+    for pulls in (templates.find_pulls(task.dag, value) for value in values if task.dag):
+        if source_id in pulls.task_ids or not pulls.is_complete:
+            return True
+    operator_class = effective.get_operator_class(task)
+    if task.operator_name == "@task.stub" or operator_class.__module__ == "airflow_handoff.operators.runtime":
+        return True  # Its code is in another language.
+    attributes = [*vars(task).values(), *getattr(task, "partial_kwargs", {}).values(), *values]
+    functions = code.summarize_code(value for value in attributes if callable(value))
+    methods = code.summarize_methods(operator_class, (*_STARTING_METHODS, "poke", "execute_complete"))
+    return any(summary.unread_modules or summary.names & code.XCOM_NAMES for summary in (functions, methods))
 
 
 def is_uncalled_task(value: Any) -> bool:

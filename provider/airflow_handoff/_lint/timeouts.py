@@ -2,55 +2,50 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from datetime import timedelta
 
 from airflow_handoff._lint.tasks import RequestTask
 from airflow_handoff._request.arguments import is_literal, to_string_list
 from airflow_handoff.compat.structure import MappedOperator
-from airflow_handoff.hitl.question import APPROVE, REJECT
+from airflow_handoff.hitl.question import REJECT
+from airflow_handoff.hitl.timeouts import TimeoutAction, decide_timeout_action
+
+#: Without a state and without options, only the run can tell.
+_UNKNOWN_ACTION = TimeoutAction()
 
 
-class TimeoutAction(NamedTuple):
-    """The state that the task gets, or the options that are chosen. Without either, only the run can tell."""
-
-    state: str | None = None
-    options: tuple[str, ...] = ()
-
-
-_ACTIONS = {
-    "fail": TimeoutAction("failed"),
-    "skip": TimeoutAction("skipped"),
-    "reject": TimeoutAction(options=(REJECT,)),
-    "auto_approve": TimeoutAction(options=(APPROVE,)),
-}
+def has_deadline(request: RequestTask) -> bool:
+    """Return whether a request can time out. With a timeout of zero, it waits indefinitely."""
+    timeout = request.read_question_argument("response_timeout")
+    return timeout is not None and not (isinstance(timeout, timedelta) and not timeout)
 
 
-def find_timeout_action(request: RequestTask) -> TimeoutAction | None:
+def predict_timeout_action(request: RequestTask) -> TimeoutAction | None:
     """Return what a timeout does, or ``None`` if the request has no deadline."""
-    if request.read_question_argument("response_timeout") is None:
+    if not has_deadline(request):
         return None
     on_timeout = request.arguments.get("on_timeout")
     defaults = request.read_question_argument("defaults")
     # A function that asks can catch the timeout.
     if not is_literal([on_timeout, defaults]) or request.decorator_name == "@task.asking":
-        return TimeoutAction()
-    if on_timeout in _ACTIONS:
-        return _ACTIONS[on_timeout]
+        return _UNKNOWN_ACTION
     if request.kind == "entry" and request.arguments.get("options") is None:  # It is mapped.
         defaults = defaults or ["OK"]
-    if not defaults:
-        return _ACTIONS["fail"]
-    action = TimeoutAction(options=tuple(to_string_list(defaults)))
-    if request.is_standard or (request.kind == "approval" and action.options == (REJECT,)):
-        return action
-    return _check_form_defaults(request, action)
+    action = decide_timeout_action(on_timeout, to_string_list(defaults or ()))
+    is_rejection = request.kind == "approval" and action.options == (REJECT,) and not request.is_standard
+    if action.options and action.uses_defaults and not is_rejection:
+        return _check_form_defaults(request, action)
+    return action
 
 
 def _check_form_defaults(request: RequestTask, action: TimeoutAction) -> TimeoutAction:
     """Return *action* if every form field has a default. Otherwise the timeout fails the task."""
     task = request.task
+    if request.is_standard:  # What it does without a value depends on the version of Airflow.
+        has_values = all(task.params.get_param(name).has_value for name in task.params)  # type: ignore[union-attr]
+        return action if has_values else _UNKNOWN_ACTION
     has_mapped_form = isinstance(task, MappedOperator) and (task.params or request.arguments.get("form"))
     if has_mapped_form or request.is_computed("form"):
-        return TimeoutAction()
+        return _UNKNOWN_ACTION
     fields = getattr(task, "form", {}).values()
-    return action if all(field.has_default for field in fields) else _ACTIONS["fail"]
+    return action if all(field.has_default for field in fields) else TimeoutAction("failed")

@@ -2,22 +2,27 @@
 
 from __future__ import annotations
 
+import inspect
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from airflow.sdk import BaseOperator
 
-from airflow_handoff._lint import tasks
+from airflow_handoff._lint import code, pulls, tasks
 from airflow_handoff._lint.tasks import Problems, RequestTask
 from airflow_handoff._request import dagchecks
+from airflow_handoff._request.arguments import is_template
 from airflow_handoff._text import abbreviate_names
 from airflow_handoff.compat.structure import MappedOperator
+from airflow_handoff.hitl.policy_fields import CONTINUE
+from airflow_handoff.hitl.question import REJECT
 
 if TYPE_CHECKING:
     from airflow_handoff._lint.dag import CheckedDag
     from airflow_handoff.compat.structure import Operator
 
 _REFUSALS = frozenset({"reject", "rejected", "no", "deny", "decline", "cancel", "abort", "stop"})
+_FUNCTION_ARGUMENTS = ("op_args", "op_kwargs")
 #: With these trigger rules, a task reports or cleans up.
 _REPORTING_RULES = ("all_done", "all_done_setup_success", "all_failed", "all_skipped", "one_failed")
 
@@ -50,8 +55,8 @@ def find_uncalled_requests(dag: CheckedDag) -> Problems:
 
 
 def find_idle_approvals(dag: CheckedDag) -> Problems:
-    """An approval has no downstream task, while other tasks run beside it. A final sign-off is no finding."""
-    leaves = [request for request in dag.requests if not request.task.downstream_task_ids]
+    """An approval holds back no work, while other tasks run beside it. A final sign-off is no finding."""
+    leaves = [request for request in dag.requests if _is_final(request)]
     if not leaves:
         return
     reviewed_ids = {name for request in leaves for name in request.task.get_flat_relative_ids(upstream=True)}
@@ -61,10 +66,36 @@ def find_idle_approvals(dag: CheckedDag) -> Problems:
         if task.task_id not in reviewed_ids and _does_work(task) and not tasks.is_request(task)
     ]
     reported_ids = {request.task_id for _, request in _list_unconnected_readers(dag)}
+    reported_ids.update(request_id for _, request_id in pulls.list_unconnected_pullers(dag))
     for request in leaves:
-        if other_ids and request.kind == "approval" and request.task_id not in reported_ids:
-            names = abbreviate_names(other_ids, 3)
-            yield request.task, f"{request.task_id} has no downstream task, so it does not hold back {names}."
+        if request.kind == "approval" and request.task_id not in reported_ids:
+            yield from _report_idle_approval(request, other_ids)
+
+
+def _is_final(request: RequestTask) -> bool:
+    """Return whether only tasks that mark the end, report or clean up come after a request."""
+    if any(map(_does_work, request.task.downstream_list)):
+        return False
+    return not any(
+        _does_work(task)
+        or task.outlets
+        or tasks.is_request(task)
+        or tasks.may_read_output(task, request.task_id)
+        for task in request.task.get_flat_relatives(upstream=False)
+    )
+
+
+def _report_idle_approval(request: RequestTask, other_ids: list[str]) -> Problems:
+    children = request.task.downstream_list
+    # A child that does not also wait for the other tasks may be a placeholder for the approved work.
+    for child in children:
+        joined_ids = child.get_flat_relative_ids(upstream=True)
+        other_ids = [name for name in other_ids if name in joined_ids]
+    if other_ids:
+        child_names = abbreviate_names(sorted(request.task.downstream_task_ids), 3)
+        reason = f"is followed only by {child_names}" if children else "has no downstream task"
+        names = abbreviate_names(other_ids, 3)
+        yield request.task, f"{request.task_id} {reason}, so it does not hold back {names}."
 
 
 def _does_work(task: Operator) -> bool:
@@ -95,14 +126,15 @@ def find_uncorrected_inputs(request: RequestTask) -> Problems:
     """A task takes the input of an approval with ``edit`` or ``allow_exclude``, and none of its outputs."""
     if not (request.arguments.get("edit") or request.arguments.get("allow_exclude")):
         return
-    inputs = _identify_inputs(request.task)
+    input_ids = _find_input_ids(request.task)
+    constants = _list_reviewed_constants(request.task)
     reject_ids = dagchecks.resolve_reject_branch(request.task, request.arguments.get("on_reject"))
     unvisited = sorted(request.task.downstream_task_ids.difference(reject_ids))
     for name in unvisited:
         task = request.dag.task_dict[name]
         if task.trigger_rule in _REPORTING_RULES or tasks.may_read_output(task, request.task_id):
             continue
-        if inputs & _identify_inputs(task):
+        if input_ids & _find_input_ids(task) or _takes_any(task, constants):
             yield (
                 task,
                 f"{name} takes the input of {request.task_id}, which lacks the approver's corrections.",
@@ -111,20 +143,38 @@ def find_uncorrected_inputs(request: RequestTask) -> Problems:
             unvisited += sorted(task.downstream_task_ids.difference(unvisited))
 
 
-def _identify_inputs(task: Operator) -> set[str | int]:
-    """Return the tasks whose results a task takes, and the identities of its function's other arguments."""
-    values = tasks.list_inputs(task, ("op_args", "op_kwargs"))
-    values = [value for value in values if value is not None]
-    source_ids = tasks.find_source_ids(values or tasks.list_inputs(task))
-    return {*source_ids, *(id(value) for value in values if not isinstance(value, bool | None))}
+def _find_input_ids(task: Operator) -> set[str]:
+    """Return the tasks whose results a task takes, as arguments of its function if it has one."""
+    values = [value for value in tasks.list_inputs(task, _FUNCTION_ARGUMENTS) if value is not None]
+    return tasks.find_source_ids(values or tasks.list_inputs(task))
+
+
+def _list_reviewed_constants(task: Operator) -> list[object]:
+    """Return the arguments that a function returns as its result. Any task may share the others."""
+    function = getattr(task, "python_callable", None)
+    if function is None or isinstance(task, MappedOperator):
+        return []
+    given = dict(zip(inspect.signature(function).parameters, vars(task)["op_args"], strict=False))
+    given |= vars(task)["op_kwargs"]
+    values = [given.get(name) for name in code.find_returned_names(function)]
+    # A template such as "{{ ds }}" identifies the run.
+    return [value for value in values if not isinstance(value, bool | None) and not is_template(value)]
+
+
+def _takes_any(task: Operator, constants: list[object]) -> bool:
+    args, kwargs = (vars(task).get(name) for name in _FUNCTION_ARGUMENTS)
+    given = [
+        *(args if isinstance(args, list | tuple) else ()),
+        *(kwargs.values() if isinstance(kwargs, dict) else ()),
+    ]
+    return any(value is constant for value in given for constant in constants)
 
 
 def find_ignored_answers(request: RequestTask) -> Problems:
-    """A ``HITLOperator`` has an option such as Reject, but no later task reads the answer or branches."""
-    if request.kind not in ("hitl", "entry") or request.has_custom_routing:
+    """A request continues after an option such as Reject, but no later task reads the answer or branches."""
+    if request.has_custom_routing:
         return
-    options = request.list_values("options")
-    refusals = [option for option in options if isinstance(option, str) and option.lower() in _REFUSALS]
+    refusals = _list_continuing_refusals(request)
     children = sorted(
         task.task_id for task in request.task.downstream_list if task.trigger_rule not in _REPORTING_RULES
     )
@@ -136,6 +186,14 @@ def find_ignored_answers(request: RequestTask) -> Problems:
             return
     reason = f"no task reads the answer to {request.task_id}"
     yield request.task, f"{children[0]} also runs after {refusals[0]!r}, because {reason}."
+
+
+def _list_continuing_refusals(request: RequestTask) -> list[str]:
+    """Return the options that sound like a refusal, and that skip nothing."""
+    if request.kind == "approval" and request.arguments.get("on_reject") == CONTINUE:
+        return [REJECT]
+    options = request.list_values("options") if request.kind in ("hitl", "entry") else []
+    return [option for option in options if isinstance(option, str) and option.lower() in _REFUSALS]
 
 
 def find_triggered_children(request: RequestTask) -> Problems:

@@ -50,11 +50,11 @@ def find_policy_problems(policy: UnresolvedPolicy, kind: str, operator_args: Map
         return problems
     if policy.has_resolver:
         return arguments.collect_errors(
-            _build_rules, policy, assigned_users, lambda kind, name: {"id": f"{kind}:{name}"}
+            build_rules, policy, assigned_users, lambda kind, name: {"id": f"{kind}:{name}"}
         )
     try:
-        rules = _build_rules(policy, assigned_users, resolver=None)
-        return _find_contradictions(_expand_all_approvals(rules, fields), kind, operator_args)
+        rules = build_rules(policy, assigned_users, resolver=None)
+        return _find_contradictions(expand_all_approvals(rules, fields), kind, operator_args)
     except assignees.RoleNotResolved:
         return []
     except InvalidQuestion as error:
@@ -75,11 +75,11 @@ def _get_number_parsers() -> Mapping[str, Callable[[Any, str], Any]]:
 
 
 def _parse_required_approvals(value: object, name: str) -> int:
-    """Parse ``required_approvals``. "all" is 0 until :func:`_expand_all_approvals` replaces it."""
+    """Parse ``required_approvals``. "all" is 0 until :func:`expand_all_approvals` replaces it."""
     return 0 if value == "all" else parse_integer(value, name)
 
 
-def _expand_all_approvals(rules: Rules, fields: Mapping[str, Any]) -> Rules:
+def expand_all_approvals(rules: Rules, fields: Mapping[str, Any]) -> Rules:
     """Replace ``required_approvals="all"`` with the number of eligible initial assignees."""
     if fields.get("required_approvals") != "all":
         return rules
@@ -201,7 +201,7 @@ def _parse_literal_duration(value: object) -> timedelta | None:
         return None
 
 
-def _build_rules(policy: UnresolvedPolicy, assigned_users: Any, resolver: Resolver | None) -> Rules:
+def build_rules(policy: UnresolvedPolicy, assigned_users: Any, resolver: Resolver | None) -> Rules:
     """Resolve a policy and its users.
 
     :raises InvalidQuestion: If the policy is invalid.
@@ -258,7 +258,7 @@ def resolve_policy(
     if problems := [*_find_argument_errors(policy, operator_args["kind"], operator_args)]:
         raise InvalidQuestion(" ".join(problems))
     resolver = assignees.load_resolver(policy.callables.get("resolver") or policy.fields.get("resolver"))
-    rules = _build_rules(policy, operator_args["assigned_users"], resolver)
+    rules = build_rules(policy, operator_args["assigned_users"], resolver)
     rules = rules.with_users(identities.build_account_normalizer(rules.named))
     hours = policy.business_hours
     if hours is not None:
@@ -266,7 +266,7 @@ def resolve_policy(
     settings = {"comment": operator_args["comment_mode"], "supersede": bool(policy.fields.get("supersede"))}
     excluded = identities.add_case_variants(tuple(excluded), rules.named)
     rules = rules.model_copy(update={**settings, "excluded": excluded, "business_hours": hours})
-    rules = _expand_all_approvals(rules, policy.fields)
+    rules = expand_all_approvals(rules, policy.fields)
     if minimum := operator_args.get("min_approvals"):
         rules = rules.model_copy(update={"required_approvals": max(rules.required_approvals, minimum)})
     if problems := _find_contradictions(rules, operator_args["kind"], operator_args):

@@ -370,7 +370,7 @@ class HITLOperator(attributes.BaseHITLOperator):
         dagwarnings.warn_about_task(task, cls.kind, operator_args)
 
     def _move_execution_timeout(self) -> None:
-        timeout = mapping.get_passed_execution_timeout(self)
+        timeout = effective.get_passed_execution_timeout(mapping.find_mapped_task(self) or self)
         if timeout is None:
             return
         warnings.warn(

@@ -33,6 +33,7 @@ from airflow_handoff.hitl.question import Answer, FormField
 from airflow_handoff.hitl.question import Question as AskedQuestion
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import Refused
+from airflow_handoff.operators.calls import refuse_calls_in_tasks
 from airflow_handoff.operators.hitl import (
     ApprovalOperator,
     HITLBranchOperator,
@@ -555,10 +556,12 @@ def create_decorator(
     if issubclass(operator_class, (ApprovalOperator, HITLBranchOperator)):
         _check_on_reject(effective.flatten_arguments(arguments).get("on_reject"))
     if function is None:
-        return lambda decorated_function: add_mapped_task_check(
-            task_decorator(decorated_function), _prepare_mapped_task
-        )
-    return add_mapped_task_check(task_decorator, _prepare_mapped_task)
+        return lambda decorated_function: _add_checks(task_decorator(decorated_function))
+    return _add_checks(task_decorator)
+
+
+def _add_checks(decorator: Any) -> Any:
+    return add_mapped_task_check(refuse_calls_in_tasks(decorator), _prepare_mapped_task)
 
 
 def _prepare_mapped_task(task: MappedOperator, decorator_args: Mapping[str, Any]) -> Callable[[Any], None]:

@@ -18,6 +18,7 @@ Examples:
   handoff check dags/
   handoff check dags/payments.py --ignore silent-reminder
   handoff check dags/ --quiet --ignore runs-after-rejection:payments.report
+  handoff check dags/ --quiet --allow-missing-modules
   handoff check dags/ --json | jq .findings
 
 \b
@@ -33,13 +34,24 @@ Exit codes:
     metavar="NAME[:DAG.TASK]",
     help="Omit a finding, everywhere or for one task. Repeat it, or separate names with commas.",
 )
-@click.option("--quiet", "-q", is_flag=True, help="Print only findings and errors.")
+@click.option(
+    "--allow-missing-modules",
+    is_flag=True,
+    help="Only warn about a file that imports a missing module, unless it mentions Handoff or HITL.",
+)
+@click.option("--quiet", "-q", is_flag=True, help="Print only findings, warnings and errors.")
 @click.option(
     "--verbose", "-v", is_flag=True, help="Show the output of Airflow and of the Dag files on stderr."
 )
 @json_option
 def check(
-    *, paths: tuple[Path, ...], ignore: tuple[str, ...], quiet: bool, verbose: bool, as_json: bool
+    *,
+    paths: tuple[Path, ...],
+    ignore: tuple[str, ...],
+    allow_missing_modules: bool,
+    quiet: bool,
+    verbose: bool,
+    as_json: bool,
 ) -> None:
     """Explain what each approval protects, and report probable mistakes.
 
@@ -52,16 +64,17 @@ def check(
         _initialize_airflow()
         from airflow_handoff.testing.report import check_paths
 
-        report = check_paths(paths, [name.strip() for names in ignore for name in names.split(",")])
+        ignored = [name.strip() for names in ignore for name in names.split(",")]
+        report = check_paths(paths, ignored, allow_missing_modules=allow_missing_modules)
     if as_json:
         click.echo(json.dumps(report.serialize()))
     else:
         for explanation in () if quiet else report.explanations:
             click.echo(explanation)
-        for finding in report.findings:
-            click.echo(str(finding))
-        for error in report.errors:
-            click.echo(str(error), err=True)
+        for finding in report.format_findings():
+            click.echo(finding)
+        for error in report.format_errors():
+            click.echo(error, err=True)
         if not quiet:
             click.echo(report.format_summary())
     sys.exit(2 if report.errors else int(bool(report.findings)))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import re
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -17,11 +18,15 @@ from airflow_handoff._lint.explanation import format_explanation, serialize_expl
 from airflow_handoff._text import format_count_with_noun
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.suggestions import format_suggestion
+from airflow_handoff.testing import missing_modules
+from airflow_handoff.testing.repeats import Occurrence, merge_repeats
 
 if TYPE_CHECKING:
     from airflow.sdk import DAG
 
 log = logging.getLogger(__name__)
+
+_DAG_ERROR = re.compile(r"Dag (\S+): (.*)", re.DOTALL)
 
 
 class FileError(msgspec.Struct, frozen=True):
@@ -31,9 +36,10 @@ class FileError(msgspec.Struct, frozen=True):
     line: int | None
     message: str
 
-    def __str__(self) -> str:
+    def format_line(self, severity: str) -> str:
+        """Return its location, *severity* and its message."""
         location = f"{self.file}:{self.line}" if self.line else self.file
-        return f"{location}: error: {self.message}"
+        return f"{location}: {severity}: {self.message}"
 
 
 @dataclass
@@ -41,6 +47,7 @@ class Report:
     """The result of checking some Dags.
 
     :param requests: The facts of each of the *explanations*, as JSON values.
+    :param warnings: The files that lack a module, if that is allowed.
     """
 
     dag_ids: list[str] = field(default_factory=list)
@@ -48,6 +55,7 @@ class Report:
     requests: list[dict[str, Any]] = field(default_factory=list)
     findings: list[Finding] = field(default_factory=list)
     errors: list[FileError] = field(default_factory=list)
+    warnings: list[FileError] = field(default_factory=list)
 
     def add_dag(self, dag: DAG, ignored: Collection[str] = ()) -> None:
         """Check a Dag, and omit the findings that *ignored* has as ``NAME`` or ``NAME:DAG.TASK``."""
@@ -64,13 +72,34 @@ class Report:
                 self.explanations.append(format_explanation(prediction))
                 self.requests.append({"file": file, **serialize_explanation(prediction)})
 
+    def format_findings(self) -> list[str]:
+        """Return a line for each distinct mistake."""
+        return merge_repeats(
+            Occurrence(finding.dag_id, f"{finding.name} {finding.task_id} {finding.message}", str(finding))
+            for finding in self.findings
+        )
+
+    def format_errors(self) -> list[str]:
+        """Return a line for each warning, and for each distinct error."""
+        errors = []
+        for error in self.errors:
+            match = _DAG_ERROR.match(error.message)
+            dag_id, mistake = match.groups() if match else ("", "")
+            errors.append(Occurrence(dag_id, mistake, error.format_line("error")))
+        return [warning.format_line("warning: not checked") for warning in self.warnings] + merge_repeats(
+            errors
+        )
+
     def format_summary(self) -> str:
         """Return one line with the counts."""
         dags = format_count_with_noun(len(self.dag_ids), "Dag")
         requests = format_count_with_noun(len(self.requests), "request")
         findings = format_count_with_noun(len(self.findings), "finding") if self.findings else "no findings"
         errors = f", {format_count_with_noun(len(self.errors), 'error')}" if self.errors else ""
-        return f"Checked {dags} with {requests}: {findings}{errors}."
+        summary = f"Checked {dags} with {requests}: {findings}{errors}."
+        if self.warnings:
+            summary += f" Skipped {format_count_with_noun(len(self.warnings), 'file')} with a missing module."
+        return summary
 
     def serialize(self) -> dict[str, Any]:
         """Return the output of ``--json``."""
@@ -79,12 +108,16 @@ class Report:
             "requests": self.requests,
             "findings": msgspec.to_builtins(self.findings),
             "errors": msgspec.to_builtins(self.errors),
+            "warnings": msgspec.to_builtins(self.warnings),
         }
 
 
-def check_paths(paths: Sequence[Path], ignored: Collection[str] = ()) -> Report:
+def check_paths(
+    paths: Sequence[Path], ignored: Collection[str] = (), *, allow_missing_modules: bool = False
+) -> Report:
     """Import and check Dag files and folders. An error in one file does not stop the others.
 
+    :param allow_missing_modules: Whether a missing module is a warning in a file without requests.
     :raises HandoffError: If *ignored* has an unknown name, or there is no Dag.
     """
     names = [check.name for check in CHECKS]
@@ -98,7 +131,10 @@ def check_paths(paths: Sequence[Path], ignored: Collection[str] = ()) -> Report:
     failures = [failure for failure in failures if failure.file.suffix in (".py", ".zip")]
     if not dags and not failures:
         raise HandoffError(f"No Dag was found in {', '.join(map(str, paths))}.")
-    report = Report(errors=[FileError(_shorten_path(file), line, cause) for file, line, cause in failures])
+    report = Report()
+    for failure in failures:
+        is_allowed = allow_missing_modules and missing_modules.lacks_unrelated_module(failure)
+        (report.warnings if is_allowed else report.errors).append(_describe_failure(failure))
     for dag in dags:
         try:
             report.add_dag(dag, ignored)
@@ -107,6 +143,13 @@ def check_paths(paths: Sequence[Path], ignored: Collection[str] = ()) -> Report:
             message = f"Cannot check Dag {dag.dag_id}: {type(error).__name__}: {error}"
             report.errors.append(FileError(_shorten_path(dag.fileloc), None, message))
     return report
+
+
+def _describe_failure(failure: dagfiles.ImportFailure) -> FileError:
+    message = failure.cause
+    if folder := missing_modules.find_import_folder(failure):
+        message += f"\nAdd the folder {_shorten_path(folder)!r} to PYTHONPATH."
+    return FileError(_shorten_path(failure.file), failure.line, message)
 
 
 def collect_findings(dag: DAG) -> list[Finding]:

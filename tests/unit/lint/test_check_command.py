@@ -7,18 +7,20 @@ import os
 import re
 import subprocess
 import sys
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
 from airflow.providers import standard
-from airflow.sdk import Param, task
+from airflow.providers.standard.operators import hitl as standard_hitl
+from airflow.sdk import Param, TaskGroup, task
 from click.testing import CliRunner
 from tests.unit.code_blocks import ROOT
 from tests.unit.guards.dags import ONE, ask, ask_each, each, parsed, review_each, step
 
 from airflow_handoff.cli import handoff
 from airflow_handoff.decorators import Question
-from airflow_handoff.operators.hitl import ApprovalOperator, HITLEntryOperator
+from airflow_handoff.operators.hitl import ApprovalOperator, EscalationStep, Group, HITLEntryOperator
 from airflow_handoff.testing.report import Report, check_paths
 
 GUIDE = (ROOT / "docs/getting-started/checking.md").read_text()
@@ -86,7 +88,7 @@ def test_an_import_error_does_not_hide_the_other_files(check):
 def test_each_invalid_dag_of_a_file_is_named(check):
     source = read_block("python").replace("required_approvals=2", "distinct_from='typo'")
     Path("dags/payments.py").write_text(source + source.replace("payments", "refunds"))
-    assert re.findall(r"error: Dag (\w+): .*'typo'", check("dags").output) == ["payments", "refunds"]
+    assert re.search(r"error: Dag payments: .*'typo'.* 1 other Dag: refunds", check("dags").output)
 
 
 @pytest.mark.full
@@ -120,7 +122,51 @@ def add_threshold():
     [approval >> step("prepare"), auto] >> join
 
 
+class Assigning(ApprovalOperator):
+    def __init__(self, **kwargs):
+        super().__init__(**SITE_RULES, **kwargs)
+
+
+def build_question():
+    return Question(assigned_users="ada")
+
+
+def add_inherited_timeout():
+    with TaskGroup("group", default_args={"execution_timeout": HOUR}):
+        ApprovalOperator.partial(task_id="ask", defaults="Approve").expand(subject=["Pay?"])
+
+
+def ask_standard(**arguments):
+    return standard_hitl.ApprovalOperator(task_id="ask", subject="Pay?", **arguments)
+
+
+HOUR = timedelta(hours=1)
+SITE_RULES = {"assigned_users": ["ada"], "response_timeout": HOUR}
+FINANCE = Group(name="finance", users=["cleo", "dan"])
 EXPLANATIONS = [
+    (
+        lambda: ask(assigned_users=["ada", "bob"], required_approvals=2, groups=FINANCE),
+        "ask: Finance 0 of 1: cleo or dan. Others 0 of 1: ada, bob, cleo or dan Approve",
+    ),
+    (lambda: ask(assigned_users="ada", groups=FINANCE), "cleo or dan; ada can also reject"),
+    (lambda: ask(required_approvals="all", groups=FINANCE), "Others 0 of 1: cleo or dan"),
+    (lambda: ask(assigned_users="role:Op", required_approvals=2), "ask: 2 of role:Op Approve"),
+    (lambda: ask(assigned_users=["ada", "role:Op"], required_approvals="all"), "all of ada and role:Op"),
+    (lambda: ask(assigned_users=["ada", "bob"], required_approvals="{{ 2 }}"), "how many depends on the run"),
+    (lambda: ask(escalation=EscalationStep(after=HOUR, users="eve")), "ask: any user Approve"),
+    (
+        lambda: ask(assigned_users="ada", escalation=EscalationStep(after="{{ 60 }}", users=step("boss"))),
+        "ada; later also the users that the run computes",
+    ),
+    (lambda: ask(required_rejections=2), "A rejection takes 2 votes"),
+    (lambda: task.approval(task_id="ask")(lambda: build_question())(), "users that the run computes"),
+    (lambda: Assigning.partial(task_id="ask").expand(subject=["Pay?"]), "users that the run computes"),
+    (lambda: Assigning.partial(task_id="ask").expand(subject=["Pay?"]), "No answer in time"),
+    (add_inherited_timeout, "No answer in 1 h chooses Approve"),
+    (lambda: ask(response_timeout=timedelta(0)), "No answer keeps waiting"),
+    (lambda: ask(response_timeout=HOUR, retries=1), "No answer in 1 h fails"),
+    (lambda: ask_standard(execution_timeout=HOUR, retries=1), "1 h asks again once, and then fails"),
+    (lambda: ask_standard(fail_on_reject=True, retries=2), "Reject asks again up to 2 times, and then fails"),
     (lambda: ask(assigned_users="ada"), "guards.ask: ada Approve"),
     (lambda: [ask(), ask("cfo")] >> step("pay"), "also depends on the answer to cfo"),
     (lambda: each("pay", x=ask_each(["A"], response_timeout=[60]).output), "Reject stops pay"),
@@ -152,6 +198,7 @@ EXPLANATIONS = [
 ]
 
 
+@pytest.mark.compat
 @pytest.mark.parametrize(("build", "expected"), EXPLANATIONS)
 def test_explanation(build, expected):
     report = Report()

@@ -6,7 +6,8 @@ from datetime import timedelta
 
 import pytest
 from airflow.providers.standard.operators import hitl as standard
-from airflow.sdk import DAG, Asset, BaseOperator, task
+from airflow.providers.standard.operators.empty import EmptyOperator
+from airflow.sdk import DAG, Asset, BaseOperator, Param, TaskGroup, get_current_context, task
 from tests.unit.guards.dags import ONE, ask, ask_each, each, parsed, step
 
 from airflow_handoff._lint.checks import CHECKS, check_dag
@@ -15,8 +16,10 @@ from airflow_handoff.findings import ignore_findings
 from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.operators.hitl import (
     ApprovalOperator,
+    ApprovalPolicy,
     ApprovalSummaryOperator,
     Group,
+    HITLBranchOperator,
     HITLOperator,
     set_argument,
 )
@@ -66,8 +69,84 @@ class Deferring(BaseOperator):
         self.start_from_trigger = start_from_trigger
 
 
+class Notifying(ApprovalOperator):
+    def __init__(self, **kwargs):
+        super().__init__(notifiers=[print], **kwargs)
+
+
 class FourEyes(ApprovalOperator):
     required_approvals = 2
+
+
+def add_markers(*, is_connected=False, add_end=lambda: EmptyOperator(task_id="end")):
+    approval, payment = ask(), pay()
+    EmptyOperator(task_id="start") >> [approval, payment] >> add_end()
+    if is_connected:
+        approval >> payment
+
+
+def add_pull(build_request, *, is_connected):
+    total = step("total")
+    request = build_request(f"{{{{ ti.xcom_pull(task_ids='total') | int < 100 }}}} {total}")
+    (total >> request if is_connected else request) >> pay()
+
+
+def add_grouped_pull(name):
+    with TaskGroup("sums") as sums:
+        step("total")
+    sums >> ask(body=f"{{{{ ti.xcom_pull('{name}') }}}}")
+
+
+def add_answer_pull(*, is_connected):
+    approval = ask()
+    payment = pay(f"{approval.output}")
+    if is_connected:
+        approval >> payment
+
+
+def add_later_branch(rule, add_branch=lambda: task.branch(task_id="choose")(lambda: "full")()):
+    ask() >> add_branch() >> [step("full"), step("incremental")] >> step("pay", rule)
+
+
+def add_with_defaults(default_args, add_request, **arguments):
+    with TaskGroup("group", default_args=default_args):
+        add_request(**arguments)
+
+
+def ask_mapped(provider=ApprovalOperator, **arguments):
+    return provider.partial(task_id="ask", **arguments).expand(subject=["Pay?"])
+
+
+def read_answer():
+    return get_current_context()["ti"].xcom_pull(task_ids="ask")
+
+
+def send_money():
+    return 1
+
+
+class Answers:
+    @staticmethod
+    def read():
+        return read_answer()
+
+
+class Paying(BaseOperator):
+    def execute(self, context):
+        return self.load(context)
+
+    def load(self, context):
+        return context["ti"].xcom_pull(task_ids="ask")
+
+
+def pay_after_import():
+    from include.answers import check
+
+    check()
+
+
+def add_reader(function, *arguments):
+    add_question() >> task(task_id="pay")(function)(*arguments)
 
 
 def add_superseding(max_active_runs):
@@ -161,6 +240,73 @@ MISTAKES = [
         "invalid-argument",
         lambda fixed: set_argument(ask_each(["A"]), "on_reject", "fail" if fixed else "stop"),
     ),
+    ("protects-nothing", lambda fixed: add_markers(is_connected=fixed)),
+    (
+        "protects-nothing",
+        lambda fixed: add_markers(is_connected=fixed, add_end=lambda: step("clean", "all_done")),
+    ),
+    *(
+        ("missing-edge", lambda fixed, build=build: add_pull(build, is_connected=fixed))
+        for build in (
+            lambda text: ask(body=text),
+            lambda text: ask(approve_if=text),
+            lambda text: ask(params={"amount": Param(text)}),
+            lambda text: ask(groups=[Group(name="legal", users=text)]),
+            lambda text: ask_standard(body=text),
+            lambda text: ask_mapped(approve_if=text),
+            lambda text: build_review()(text),
+        )
+    ),
+    ("missing-edge", lambda fixed: add_grouped_pull("sums.total" if fixed else "total")),
+    ("missing-edge", lambda fixed: add_answer_pull(is_connected=fixed)),
+    ("runs-after-rejection", lambda fixed: add_later_branch(ONE if fixed else "none_failed")),
+    (
+        "runs-after-rejection",
+        lambda fixed: add_later_branch(
+            ONE if fixed else "none_failed",
+            lambda: HITLBranchOperator(task_id="choose", subject="How?", options=["full", "incremental"]),
+        ),
+    ),
+    *(
+        (
+            "standard-operator",
+            lambda fixed, rules=rules: add_with_defaults(rules, ask if fixed else ask_standard),
+        )
+        for rules in ({"required_approvals": 2}, {"policy": ApprovalPolicy(allow_self_approval=False)})
+    ),
+    (
+        "standard-operator",
+        lambda fixed: add_with_defaults(
+            {"required_approvals": 2},
+            ask_mapped,
+            provider=ApprovalOperator if fixed else standard.ApprovalOperator,
+        ),
+    ),
+    *(
+        (
+            "inherited-timeout",
+            lambda fixed, add=add, remedy=remedy: add_with_defaults(
+                {"execution_timeout": HOUR}, add, defaults="Approve", **remedy if fixed else {}
+            ),
+        )
+        for add, remedy in (
+            (ask, {"response_timeout": HOUR}),
+            (ask_mapped, {"response_timeout": HOUR}),
+            (ask_mapped, {"execution_timeout": None}),
+            (ask_standard, {"execution_timeout": None}),
+            (lambda **arguments: build_review(**arguments).expand(value=[1]), {"response_timeout": HOUR}),
+        )
+    ),
+    ("ignored-answer", lambda fixed: ask(on_reject=None if fixed else "continue") >> pay()),
+    (
+        "ignored-answer",
+        lambda fixed: (request := ask(on_reject="continue")) >> pay(request.output if fixed else 1),
+    ),
+    ("ignored-answer", lambda fixed: add_reader((lambda: read_answer()) if fixed else lambda: send_money())),
+    (
+        "ignored-answer",
+        lambda fixed: add_question() >> pay("{{ ti.xcom_pull('%s') }}" % ("ask" if fixed else "pay")),
+    ),
     ("never-superseded", lambda fixed: add_superseding(2 if fixed else 1)),
     (
         "unmatched-items",
@@ -190,6 +336,40 @@ HONEST = {
     "LDAP name": lambda: ask(assigned_users="cn=ada,ou=finance"),
     "computed arguments": lambda: (
         ApprovalOperator.partial(task_id="ask").expand_kwargs(step("items")) >> pay()
+    ),
+    "shared template": lambda: build_review(edit=True)("{{ ds }}") >> pay("{{ ds }}"),
+    "shared constant": lambda: (
+        task.approval(task_id="review", edit=True)(lambda year: {"sum": year})(2026) >> pay(2026)
+    ),
+    "answer in a method": lambda: add_reader(lambda: Answers().read()),
+    "answer in an argument": lambda: add_reader(lambda read: read(), read_answer),
+    "answer in a later import": lambda: add_reader(pay_after_import),
+    "answer in an operator": lambda: add_question() >> Paying(task_id="pay"),
+    "answer in a macro": lambda: add_question() >> pay("{{ read_answer(ti) }}"),
+    "summary of answers that continue": lambda: (
+        ask(on_reject="continue") >> ApprovalSummaryOperator(task_id="summary") >> pay()
+    ),
+    "sign-off before the end": lambda: pay() >> ask() >> EmptyOperator(task_id="end"),
+    "placeholder": lambda: [ask() >> EmptyOperator(task_id="deploy"), pay()] >> EmptyOperator(task_id="end"),
+    "end that emits an asset": lambda: add_markers(
+        add_end=lambda: EmptyOperator(task_id="end", outlets=[Asset("paid")])
+    ),
+    "pull from further upstream": lambda: step("total") >> pay() >> ask(body="{{ ti.xcom_pull('total') }}"),
+    "pull from other runs": lambda: [
+        step("total"),
+        ask(body="{{ ti.xcom_pull('total', include_prior_dates=True) }} {{ ti.xcom_pull('total', 'sales') }}")
+        >> pay(),
+    ],
+    "rules that change nothing": lambda: add_with_defaults({"required_approvals": 1}, ask_standard),
+    "inherited timeout that fails": lambda: add_with_defaults({"execution_timeout": HOUR}, ask_mapped),
+    "inherited assignees": lambda: add_with_defaults(
+        {"assigned_users": ["ada", "bob"]}, ask_mapped, required_approvals="all"
+    ),
+    "inherited deadline": lambda: add_with_defaults(
+        {"execution_timeout": HOUR}, ask_mapped, on_timeout="skip"
+    ),
+    "reminder of a subclass": lambda: Notifying.partial(task_id="ask", remind_after=HOUR).expand(
+        subject=["Pay?"]
     ),
     "silenced operator": lambda: [ignore_findings(ask(), "protects-nothing"), pay()],
     "silenced function": lambda: ignore_findings(pay(ask()), "missing-output"),

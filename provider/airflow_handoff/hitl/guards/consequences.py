@@ -109,7 +109,7 @@ class OpenRequest:
                 path += [nodes[name] for name in task.parents if name not in self._states]
                 self._states.update(dict.fromkeys(task.parents, SUCCESS))
         path_ids = {task.task_id for task in path}
-        for task in filter(_picks_paths, path[1:]):
+        for task in filter(picks_paths, path[1:]):
             chosen_ids = task.children & path_ids
             followed_ids = chosen_ids.union(
                 *(self.graph.find_relatives(name, upstream=False) for name in chosen_ids)
@@ -259,7 +259,7 @@ def _add_condition(result: States, condition: States) -> States:
     return (condition - SUCCESS) | (result if "success" in condition else result - SUCCESS)
 
 
-def _picks_paths(task: Node) -> bool:
+def picks_paths(task: Node) -> bool:
     """Return whether a task can follow some of its children and skip the others."""
     if task.kind == "decision":
         return task.rules.kind != "approval" or (task.rules.on_reject or "").startswith(BRANCH)
@@ -282,7 +282,7 @@ def _list_skippable_tasks(graph: Graph, task: Node) -> Collection[str]:
     else:
         return ()
     names = graph.find_relatives(task.task_id, upstream=False) if all_levels else task.children
-    if task.kind == "decision" and not _picks_paths(task):
+    if task.kind == "decision" and not picks_paths(task):
         names = {name for name in names if graph.nodes[name].kind != "summary"}
     return {name for name in names if not graph.nodes[name].arguments.get("is_teardown")}
 

@@ -1,0 +1,103 @@
+"""Say who decides a request, from the rules that its task will build."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from datetime import timedelta
+from typing import Any
+
+from airflow_handoff._arguments.effective import Expanded
+from airflow_handoff._lint.tasks import RequestTask
+from airflow_handoff._request import assignees, resolution
+from airflow_handoff._request.arguments import is_literal, to_string_list
+from airflow_handoff._request.policy import UnresolvedPolicy
+from airflow_handoff.hitl.approvers import join_with_and
+from airflow_handoff.hitl.policy import Rules, needed_approvals
+from airflow_handoff.hitl.presentation.checklist import describe_deciders
+from airflow_handoff.hitl.respondent import Respondent
+
+UNKNOWN = "depends on the run"
+_COMPUTED_USERS = assignees.AssigneeReference("computed", "the users that the run computes")
+
+
+def describe_approvers(request: RequestTask) -> str:
+    """Return who must approve, in the words of the request page, followed by who may not."""
+    return "; ".join([_describe_quorum(request), *_list_restrictions(request)])
+
+
+def _describe_quorum(request: RequestTask) -> str:
+    groups = request.list_policy_entries("groups")
+    has_unknown_count = not is_literal([[group["name"], group["required"]] for group in groups])
+    if has_unknown_count or isinstance(request.arguments.get("groups"), Expanded):
+        return f"who answers {UNKNOWN}"
+    rules, collectives = _build_rules(request)
+    required = request.arguments.get("required_approvals")
+    if not is_literal(required):
+        return f"{describe_deciders(rules, collectives)}; how many {UNKNOWN}"
+    if required != "all":
+        return describe_deciders(rules, collectives) + _describe_other_assignees(rules)
+    if not any(user in collectives for user in rules.first):
+        return describe_deciders(resolution.expand_all_approvals(rules, request.arguments), collectives)
+    later_steps = describe_deciders(rules, collectives).split("; later ")[1:]
+    return "; later ".join([f"all of {join_with_and([user.name for user in rules.first])}", *later_steps])
+
+
+def _describe_other_assignees(rules: Rules) -> str:
+    """Name the assignees whose approval is not needed, because the groups give all that are."""
+    members = [user for group in rules.groups for user in group.people]
+    names = [user.name for user in rules.first if user not in members]
+    if names and needed_approvals(rules) == sum(group.required for group in rules.groups):
+        return f"; {join_with_and(names)} can also reject"
+    return ""
+
+
+def _build_rules(request: RequestTask) -> tuple[Rules, list[Respondent]]:
+    """Return the rules with a placeholder for each unknown set of users, and those placeholders."""
+    collectives = []
+
+    def create_placeholder(kind: str, name: str) -> Respondent:
+        label = name if kind in (_COMPUTED_USERS.kind, "email") else f"{kind}:{name}"
+        placeholder = Respondent(id=label, name=label)
+        if kind != "email" or request.arguments.get("resolver") is not None:
+            collectives.append(placeholder)
+        return placeholder
+
+    fields: dict[str, Any] = {
+        "groups": [
+            group | {"users": _replace_computed_users(group["users"])}
+            for group in request.list_policy_entries("groups")
+        ],
+        # Only the order of the steps matters here.
+        "escalation": [
+            step | {"users": _replace_computed_users(step["users"]), "after": timedelta(hours=number)}
+            for number, step in enumerate(request.list_policy_entries("escalation"), 1)
+        ],
+    }
+    required = request.arguments.get("required_approvals")
+    if is_literal(required) and required not in (None, "all"):
+        fields["required_approvals"] = required
+    users = _replace_computed_users(request.read_question_argument("assigned_users"))
+    return resolution.build_rules(UnresolvedPolicy(fields, {}), users, create_placeholder), collectives
+
+
+def _replace_computed_users(users: object) -> object:
+    if isinstance(users, Respondent) or is_literal(users):
+        return users
+    if isinstance(users, list | tuple):
+        return [_replace_computed_users(user) for user in users]
+    return _COMPUTED_USERS
+
+
+def _list_restrictions(request: RequestTask) -> Iterator[str]:
+    given = request.arguments
+    if isinstance(given.get("escalation"), Expanded):
+        yield f"who can answer later {UNKNOWN}"
+    if given.get("allow_self_approval") is False:
+        yield "not the requester"
+    elif not is_literal(given.get("allow_self_approval")):
+        yield f"whether the requester can answer {UNKNOWN}"
+    earlier = given.get("distinct_from")
+    if not is_literal(earlier):
+        yield f"who is excluded {UNKNOWN}"
+    elif earlier:
+        yield f"not the users who answered {join_with_and(to_string_list(earlier))}"

@@ -1,0 +1,54 @@
+"""Decide whether a Dag file that cannot be imported only lacks a module that is unrelated to its requests."""
+
+from __future__ import annotations
+
+import re
+import sysconfig
+from pathlib import Path
+
+from airflow_handoff._airflow.dagfiles import ImportFailure
+
+_MISSING_MODULE = re.compile(r"^ModuleNotFoundError: No module named '([\w.]+)'", re.MULTILINE)
+#: A module is missing, or a provider reports that itself. A decorator is missing with its provider.
+_MISSING_CAUSE = re.compile(
+    r"ModuleNotFoundError\b|[\w.]*AirflowOptionalProviderFeatureException\b|AttributeError: task decorator "
+    r"'(docker|kubernetes|kubernetes_cmd|pyspark|sftp_sensor|snowpark)' not found"
+)
+#: A Dag that uses only the decorators imports nothing from Handoff. "hitl" is also part of "whitlist".
+_MENTION = re.compile(r"(?i:handoff)|HITL|Hitl|(?<![A-Za-z])hitl|\btask\.(approval|asking)\b")
+_FRAME_PATH = re.compile(r'^  File ".+", line', re.MULTILINE)
+
+
+def lacks_unrelated_module(failure: ImportFailure) -> bool:
+    """Return whether a module is missing, and nothing suggests that the file has a request."""
+    is_reraised = failure.cause.startswith("ImportError") and _MISSING_MODULE.search(failure.traceback)
+    if not (_MISSING_CAUSE.match(failure.cause) or is_reraised):
+        return False
+    # The name of the repository's folder says nothing about a file.
+    if _MENTION.search(_FRAME_PATH.sub("", failure.traceback)):
+        return False
+    if any("airflow_handoff" in file.parts for file in failure.frame_files):
+        return False
+    files = {failure.file, *filter(_is_project_file, failure.frame_files)}
+    return not any(map(_mentions_requests, files)) and find_import_folder(failure) is None
+
+
+def find_import_folder(failure: ImportFailure) -> Path | None:
+    """Return the repository's folder that has the missing module, if that module may create requests."""
+    match = _MISSING_MODULE.match(failure.cause)
+    if match is None or "." in match[1]:
+        return None
+    root = failure.dags_folder.parent
+    for folder in (root, root / "plugins", root / "include", root / "config"):
+        if any(map(_mentions_requests, [folder / f"{match[1]}.py", *(folder / match[1]).rglob("*.py")])):
+            return folder
+    return None
+
+
+def _is_project_file(file: Path) -> bool:
+    is_installed = not {"site-packages", "dist-packages"}.isdisjoint(file.parts)
+    return not is_installed and not file.is_relative_to(sysconfig.get_path("stdlib"))
+
+
+def _mentions_requests(file: Path) -> bool:
+    return file.is_file() and bool(_MENTION.search(file.read_text(encoding="utf-8", errors="replace")))
