@@ -63,7 +63,7 @@ def test_long_body(airflow, body):
     run = Run(airflow, QUORUM, body=body)
     run.approve()
     assert run.state("pay") == "success"
-    assert "Approved by Ada Example (ada) and Bob Example (bob)" in read_list_rows(run)[0]
+    assert "Approved by Ada Example and Bob Example" in read_list_rows(run)[0]
 
 
 @pytest.mark.parametrize("channel", ["rest", "page", "airflow"])

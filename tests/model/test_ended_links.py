@@ -115,7 +115,7 @@ def test_an_unused_link_shows_only_the_outcome_of_a_closed_request(airflow):
     url = link(run, "ada")
     page = run.open(None, url)
     assert run.send("bob", "Reject").status_code == 200
-    assert "Rejected by Bob Example (bob)" in run.open(None, url).text
+    assert "Rejected by Bob Example" in run.open(None, url).text
     assert_no_content(run, url, page)
 
 

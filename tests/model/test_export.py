@@ -139,7 +139,7 @@ def test_mark_success(airflow, target):
         ("mark_success", "olaf", True, "marked_success"),
     ]
     history = airflow.call("ada", "GET", f"/handoff/history?dag={run.dag_id}").text
-    assert "Marked as successful by Olaf Example (olaf)" in history
+    assert "Marked as successful by Olaf Example" in history
 
 
 @pytest.mark.full
@@ -151,7 +151,7 @@ def test_mark_success_after_a_rejection(airflow):
     rejection, mark = read_entries(run)
     assert (mark["values"], mark["body"]) == (rejection["values"], None)
     page = airflow.call("ada", "GET", f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=ask").text
-    assert "Marked as successful by Olaf Example (olaf)" in page
+    assert "Marked as successful by Olaf Example" in page
 
 
 @pytest.mark.full

@@ -34,19 +34,19 @@ def test_lists_all_approvers(airflow):
     assert read_list_rows(run) == []
     run.approve("bob")
     (row,) = read_list_rows(run)
-    assert "Approved by Ada Example (ada) and Bob Example (bob)" in row
+    assert "Approved by Ada Example and Bob Example" in row
 
 
 def test_lists_name_delegates_and_the_reader(airflow):
     run = Run(airflow, QUORUM, subject="Pay " + "invoice 17, " * 400)
     run.delegate("cleo", "dan")
     run.approve("dan", "bob")
-    approved = "Approved by Dan Example (dan) for Cleo Example (cleo) and"
+    approved = "Approved by Dan Example for Cleo Example and"
     (mine,), (closed,) = (
         read_list_rows(run, "inbox", "rita", view="asked"),
         read_list_rows(run, user="bob", approver="cleo"),
     )
-    assert f"{approved} Bob Example (bob)" in mine
+    assert f"{approved} Bob Example" in mine
     assert f"{approved} you" in closed
     assert len(closed) < 500
 
@@ -65,15 +65,15 @@ def test_rejection_does_not_hide_earlier_approval(airflow):
     run.answer("bob", "Reject")
     run.advance()
     (row,) = read_list_rows(run)
-    assert "Rejected by Bob Example (bob)" in row
+    assert "Rejected by Bob Example" in row
     assert "(ada) approved" in row
 
 
 def test_record_survives_run_deletion(deleted):
     (row,) = read_list_rows(deleted)
-    assert all(part in row for part in ("Pay Müller?", "Approved by Ada Example (ada) and Bob Example (bob)"))
+    assert all(part in row for part in ("Pay Müller?", "Approved by Ada Example and Bob Example"))
     history = deleted.airflow.call("admin", "GET", "/handoff/history", params={"dag": deleted.dag_id})
-    assert "requested by Rita Example (rita)" in strip_markup(history.text)
+    assert "requested by Rita Example" in strip_markup(history.text)
     page = strip_markup(open_request_page(deleted).text)
     assert all(part in page for part in ("was deleted", "Invoice 17", "(ada) approved", "Quantity 3"))
     assert "deleted" in deleted.airflow.call(None, "GET", deleted.links("ada")[0]).text
@@ -153,9 +153,9 @@ def test_attempts_are_listed_separately(airflow, restart):
     run.answer("bob", "Reject")
     run.advance()
     latest, first = read_list_rows(run)
-    assert "Rejected by Bob Example (bob)" in latest
+    assert "Rejected by Bob Example" in latest
     assert "ada" not in latest
-    assert "Approved by Ada Example (ada)" in first
+    assert "Approved by Ada Example" in first
 
 
 def test_lists_reassignment_and_withdrawal(airflow):
@@ -169,8 +169,8 @@ def test_lists_reassignment_and_withdrawal(airflow):
     assert airflow.call("rita", "POST", action, data=values | {"note": "Duplicate"}).status_code == 303
     run.advance()
     (row,) = read_list_rows(run)
-    assert "Withdrawn by Rita Example (rita)" in row
-    assert "Reassigned to Dan Example (dan) by you" in row
+    assert "Withdrawn by Rita Example" in row
+    assert "Reassigned to Dan Example by you" in row
 
 
 @pytest.mark.parametrize(("defaults", "status"), [(None, "Timed out"), ("Approve", "Approved on timeout")])

@@ -95,7 +95,7 @@ def test_auditor_exports_everything(airflow):
     run = Run(airflow, QUORUM)
     run.approve()
     history = airflow.call("auditor", "GET", f"/handoff/history?dag={run.dag_id}").text
-    assert ("Approved by Ada Example (ada) and Bob Example (bob)" in history, "my answers" in history) == (
+    assert ("Approved by Ada Example and Bob Example" in history, "my answers" in history) == (
         True,
         False,
     )

@@ -116,13 +116,16 @@ def parse_claims(text, option):
     subjects += (f"If this is {'approved' if option == 'Approve' else 'rejected'}",)
     previous = []
     for sentence in re.split(r"(?<=\.) ", text):
-        continued, _, skipped = sentence.partition(" skips ")
+        sentence, _, survivors = sentence.partition(", but ")
+        continued, _, skipped = sentence.removesuffix(".").partition(" skips ")
         names = re.findall("`([^`]+)`", continued)
         if sentence.startswith(subjects):
-            skipped_names = previous if skipped in ("it.", "them.") else re.findall("`([^`]+)`", skipped)
+            skipped_names = previous if skipped in ("it", "them") else re.findall("`([^`]+)`", skipped)
             certain_names = [] if re.search("upstream tasks allow|are counted", sentence) else names
             unaffected = re.search(r"(?:\. )((?:(?!\. ).)*) runs? either way", text)
             certain_names += re.findall("`([^`]+)`", unaffected[1]) if unaffected else []
+            if " still run" in survivors.replace(" may still run", ""):
+                certain_names += re.findall("`([^`]+)`", survivors.partition(" still run")[0])
             return certain_names, skipped_names, "fails this task" in sentence
         previous = names
     return [], [], False

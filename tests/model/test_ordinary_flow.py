@@ -34,10 +34,10 @@ def test_a_page_names_its_run_its_own_age_and_the_earlier_values(airflow):
     run = start_release(airflow)
     text = open_page(run, build_page_url(run, "approve")).text
     assert f"Release? Dag {run.dag_id} · manual run R of " in text
-    assert "Requested by Rita Example (rita) just now" in text
+    assert "Requested by Rita Example just now" in text
     earlier = re.search("Earlier in this run (.*?) Comment", text)[1]
     assert re.sub(r", \d+:\d\d\s[AP]M", "", earlier) == (
-        "Which region? EU · Bob Example (bob) What is new? Summary: Bug fixes · you"
+        "Which region? EU · Bob Example What is new? Summary: Bug fixes · you"
     )
 
 
@@ -61,13 +61,14 @@ def test_the_inbox_has_only_the_columns_that_differ(airflow):
     page = open_page(run, url)
     assert [cell["text"] for cell in page.rows[0][1:]] == ["Request", "Asked"]
     assert all(f"{run.dag_id} · manual run R of " in row["Request"] for row in page.table())
-    assert "all requested by Rita Example (rita)" in page.text
+    assert "all requested by Rita Example" in page.text
 
     headers = {"Handoff-List-Version": re.search(r'data-version="(\w+)"', page.response.text)[1]}
     assert airflow.call("ada", "GET", url, headers=headers).status_code == 204
     run.call("bob", "POST", run.path.removesuffix("/R"), dag_run_id="S", logical_date=None)
     assert airflow.call("ada", "GET", url, headers=headers).status_code == 200
-    assert [cell["text"] for cell in open_page(run, url).rows[0][1:]] == ["Request", "Requester", "Asked"]
+    requesters = [re.search("from (.*)", row["Request"])[1] for row in open_page(run, url).table()]
+    assert set(requesters) == {"Rita Example", "Bob Example"}
 
 
 @pytest.mark.full
@@ -114,7 +115,7 @@ def test_the_cli_follows_the_release_dag(airflow, cli):
     run.answer("region", "EU")
     output = cli("show", f"{prefix}/approve").output
     assert "earlier:  What is new? Summary: Bug fixes (you, " in output
-    assert "earlier:  Which region? EU (Ada Example (ada), " in output
+    assert "earlier:  Which region? EU (Ada Example, " in output
 
 
 @pytest.mark.parametrize(
@@ -144,10 +145,8 @@ def test_the_cli_adds_to_its_own_correction_while_that_is_counted(airflow, cli, 
     monkeypatch.setattr("airflow_handoff.client.client.time.sleep", lambda _: airflow.advance(run.dag_id))
     assert cli("approve", name, "--change", "INV-4100", '{"amount": "7.00"}').exit_code == 0
     output = cli("show", name).output
-    assert ("no votes yet" in output, "1 of 2: admin approved with 1 row corrected" in output) == (
-        False,
-        True,
-    )
+    assert "Approvals 1 of 2: admin approved." in output
+    assert re.search("INV-4100, Amount: .* → 7.00", output)
     result = cli("approve", name, "--exclude", "INV-4101", "Paid")
     assert result.exit_code == 0, result.output
     airflow.advance(run.dag_id)

@@ -59,8 +59,8 @@ def test_page_explains_a_dag_run_timeout(airflow):
     assert "Waiting for" not in page(run)
 
 
-def test_page_shows_display_names_with_usernames(airflow):
-    """The timeline keeps the username, because users can edit their display name."""
+def test_username_is_added_only_to_a_name_that_could_be_another_users(airflow):
+    """Users can edit their display name."""
     run = Run(airflow, APPROVAL, assigned_users=["ada"])
     run.advance()
     assert "Waiting for Ada Example" in page(run, "bob")
@@ -68,7 +68,10 @@ def test_page_shows_display_names_with_usernames(airflow):
     run.answer("ada", quantity=5, channel="page")
     run.advance()
     assert run.received == [{"quantity": 5}]
-    assert "Ada Example (ada)</strong> approved" in page(run, "bob")
+    assert "Ada Example</strong> approved" in page(run, "bob")
+    for first_name, last_name in (("cleo", "Example"), ("Dan", ""), ("You", ""), ("Cl\u0435o", "Example")):
+        airflow.edit_user("ada", first_name=first_name, last_name=last_name)
+        assert f"Approved by {f'{first_name} {last_name}'.strip()} (ada)" in page(run, "bob")
 
 
 def test_login_returns_to_the_page_from_the_home_page(airflow):

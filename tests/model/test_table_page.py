@@ -47,7 +47,7 @@ def test_a_later_approver_sees_one_line_and_the_requested_sums(airflow):
     run = payments(airflow, 300, required_approvals=2)
     run.approve("ada", excluded_rows={row["number"]: "In dispute" for row in ROSSI})
     summary = run.open("bob").press("Approve")
-    assert f"Ada Example (ada) excluded {len(ROSSI)} rows of Rossi Trasporti SpA: In dispute" in summary.text
+    assert f"Ada Example excluded {len(ROSSI)} rows of Rossi Trasporti SpA: In dispute" in summary.text
     kept = [row for row in ROWS if row not in ROSSI]
     assert list(summary.table()[0].values()) == [
         "Amount, CHF",

@@ -86,7 +86,7 @@ def test_a_table_from_the_inbox_stays_open_with_a_receipt(airflow, monkeypatch):
         patch.setattr(airflow, "advance", lambda dag_id: None)  # No worker is free.
         page = summary.press("Approve")
     assert "You approved 8 of 9 rows. Your approval is saved, and has not been counted yet." in page.text
-    assert "Waiting for Bob Example (bob), 1 of 2. Amount 84.00" in page.text
+    assert "Waiting for Bob Example, 1 of 2. Amount 84.00" in page.text
     assert find_link(page, "Next request").endswith(url.partition("&list=")[2])
     airflow.advance(run.dag_id)
     assert "You approved 8 of 9 rows. Your approval has counted. Waiting for Bob" in run.open("ada").text
@@ -100,7 +100,7 @@ def test_the_page_after_another_request_says_who_is_next_and_links_back(airflow)
     run.call("rita", "POST", run.path.removesuffix("/R"), dag_run_id="S", logical_date=None)
     url = find_link(run.open("ada", f"/handoff/inbox?dag={run.dag_id}"), "Review one by one")
     page = Page(run, "ada", airflow.call("ada", "GET", url, follow_redirects=True)).press("Approve")
-    assert "you approved “Approve the payment run of 4 January”; waiting for Bob" in page.text
+    assert "you approved “Approve the payment run of 4 January”. Waiting for Bob" in page.text
     assert "manual run R" in run.open("ada", find_link(page, "View that request")).text
 
 
@@ -108,7 +108,7 @@ def test_a_link_says_that_its_own_correction_has_counted(airflow):
     run = Review(airflow, ROWS, signed_links=True, **TABLE, **TWO)
     url = link(run, "ada")
     summary = run.open(None, url).enter("Exclude N0", True).press("Approve").give_reasons("Paid")
-    assert re.search("you approved 8 of 9 rows of [^.]*; waiting for Bob", summary.press("Approve").text)
+    assert re.search("you approved 8 of 9 rows of [^.]*[.] Waiting for Bob", summary.press("Approve").text)
     assert "Your approval has counted, with your corrections. Waiting for Bob" in run.open(None, url).text
 
 

@@ -35,10 +35,10 @@ def test_concurrent_corrections_of_a_table_are_kept(airflow):
     bob = bob.enter("comment", "Fixed the first").press("Approve")
     assert (bob.status, bob.control("comment")["value"]) == (409, "Fixed the first")
     assert "INV-4102, Amount is now “4.00”. You entered “3.00”" in bob.text
-    assert "Your changes cancel the approval of Ada Example (ada)" in bob.text
+    assert "Your changes cancel the approval of Ada Example" in bob.text
     bob.press("Approve")
     page = run.open("ada")
-    assert [row["Changed by"] for row in page.table()[:4]] == ["Bob Example (bob)", "you", "you", ""]
+    assert [row["Changed by"] for row in page.table()[:4]] == ["Bob Example", "you", "you", ""]
     assert page.table()[0]["Vat"] == "0.16"
     page.press("Approve").press("Approve")
     assert [one.amount for one in released(run).values()][:3] == [1, 2, 4]

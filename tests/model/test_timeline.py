@@ -71,7 +71,7 @@ def test_vote_that_the_task_refuses_is_marked_at_once(airflow, monkeypatch):
 def test_rejection_does_not_mention_the_approve_endpoint(airflow):
     run = Run(airflow, APPROVAL)
     vote(run, "ada", approved=False)
-    assert events(page(run)) == ["Ada Example (ada) rejected · via REST API"]
+    assert events(page(run)) == ["Ada Example rejected · via REST API"]
 
 
 def test_times_are_in_one_zone(airflow):
@@ -88,13 +88,11 @@ def test_status_names_only_the_missing_group(airflow):
     run = Run(airflow, APPROVAL, assigned_users=None, groups=groups)
     for user in ("ada", "dan"):
         vote(run, user)
-        assert "Waiting for Cleo Example (cleo), 1 of 2" in page(run)
+        assert "Waiting for Cleo Example, 1 of 2" in page(run)
     taken = run.ok("cleo", "POST", f"{run.handoff_path}/approve/ask", approved=True)
     assert taken["progress"].startswith("2 of 2")
     run.advance()
-    assert (
-        "Approved by Ada Example (ada), Dan Example (dan) and Cleo Example (cleo)" in read_list_rows(run)[0]
-    )
+    assert "Approved by Ada Example, Dan Example and Cleo Example" in read_list_rows(run)[0]
 
 
 def test_later_stage_shows_earlier_approvals(airflow, monkeypatch):
@@ -110,7 +108,7 @@ def test_later_stage_shows_earlier_approvals(airflow, monkeypatch):
         before_form = strip_markup(markup.partition('name="option"')[0])
         assert all(
             part in before_form
-            for part in ("Manager?", "Approved by Ada Example (ada)", "only after the credit note")
+            for part in ("Manager?", "Approved by Ada Example", "only after the credit note")
         )
     with monkeypatch.context() as patch:
         patch.setattr("airflow_handoff._airflow.accounts.load_active_user", lambda *_: None)

@@ -52,7 +52,7 @@ def test_a_woken_task_is_withdrawn(airflow, run, cause, state, is_paused):
     pass_deadline(run)
     assert (run.state(), run.received) == ("failed", [])
     page = read_page(run)
-    assert "rita withdrew this request" in page
+    assert "You withdrew this request" in page
     assert "tried to" not in page
     assert "failed before processing" not in page
 

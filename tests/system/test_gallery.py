@@ -88,7 +88,7 @@ def test_every_page_is_fit_to_be_seen(gallery: dict[str, Any], browser: Browser,
     assert browser.run("return getComputedStyle(document.querySelector('h1')).direction") == "rtl"
     look("held", f"{answer}just_asked", "may take up to")
     look("long", f"{answer}role", "Select one or more")
-    look("votes", f"{answer}vault", "Waiting for Ada Lovelace or Bob, 1 of 2, due in 5 hours")
+    look("votes", f"{answer}vault", "Waiting for Ada Lovelace or Bob.")
     look("not-for-me", f"{answer}others", "assigned to Alice")
     look("failed", f"{answer}failed", "no longer open")
     look("approval-link", gallery["approval_link"], "office chairs")

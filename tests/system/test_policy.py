@@ -49,27 +49,29 @@ def row(run: Any, task_id: str = "ask") -> dict[str, Any]:
     return next(item for item in run.hitl() if item["task_instance"]["task_id"] == task_id)
 
 
-def until_body(run: Any, words: str, task_id: str = "ask") -> None:
-    """Wait until the HITL row's body contains the text."""
+def until_counted(run: Any, words: str, task_id: str = "ask") -> None:
+    """Wait until the request is open again, and its progress contains the text."""
+    path = f"/handoff/v1/dags/{run.dag_id}/runs/{run.run_id}/requests/{task_id}"
 
     def says() -> bool:  # on Airflow 3.4+, a retry has no row until it creates its request
-        found = [one["body"] or "" for one in run.hitl() if one["task_instance"]["task_id"] == task_id]
-        return any(words in body for body in found)
+        detail = run.stack.client().get(path).json()
+        progress = (detail.get("handoff") or {}).get("progress") or {}
+        return words in progress.get("sentence", "") and not detail["response_received"]
 
-    run.stack.until(f"the body to say {words!r}", says)
+    run.stack.until(f"the progress to say {words!r}", says)
 
 
 @pytest.mark.run("policies_quorum")
 @pytest.mark.journey
 def test_two_of_three(run: Any) -> None:
     """Self-approval, unassigned users and duplicate votes get errors, and progress is shown."""
-    until_body(run, "0 of 2: no votes yet. Needs two more.")
+    until_counted(run, "0 of 2: no votes yet. Needs two more.")
     own = say(run, "ask", "admin")
     assert (own.status_code, "admin has triggered this run" in own.json()["detail"]) == (403, True)
     assert run.answer("ask", "Approve", user="operator").status_code == 403
     first = taken(run, "ask", "alice", comment="fine")
     assert first["progress"] == "1 of 2: alice approved. Needs one more."
-    until_body(run, "Version 7\n\n**1 of 2: alice approved. Needs one more.**")
+    until_counted(run, "1 of 2: alice approved. Needs one more.")
     for answer in (say(run, "ask", "alice"), run.answer("ask", "Approve", user="alice")):
         assert (answer.status_code, answer.json()["detail"][:13]) == (409, "You approved;")
     assert run.answer("ask", "Approve", user="bob").status_code == 200
@@ -90,9 +92,9 @@ def test_a_worker_that_dies_while_it_counts_loses_no_vote(run: Any) -> None:
     for task_id in ("ask", "no_retries"):
         taken(run, task_id, "alice")
     for task_id in ("ask", "no_retries"):
-        until_body(run, "1 of 3: alice approved.", task_id)
+        until_counted(run, "1 of 3: alice approved.", task_id)
         taken(run, task_id, "bob")
-    until_body(run, "2 of 3: alice approved, bob approved. Needs one more.")
+    until_counted(run, "2 of 3: alice approved, bob approved. Needs one more.")
     run.wait_tasks({"ask": run.stack.suspended_state})  # The page reads the votes that it suspends with.
     browser = run.stack.client()
     page = browser.get(
@@ -278,7 +280,7 @@ def test_vote_survives_component_restart(run: Any) -> None:
     """kill -9 of scheduler and triggerer between two votes."""
     stack = run.stack
     taken(run, "ask", "alice")
-    until_body(run, "1 of 2: alice approved")
+    until_counted(run, "1 of 2: alice approved")
     run.wait_tasks({"ask": stack.suspended_state})
     for name in ("scheduler", "triggerer"):
         os.kill(stack.pids[name], signal.SIGKILL)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import logging
+from collections import defaultdict
 from collections.abc import Collection, Mapping
 from datetime import datetime
 from typing import Any, NamedTuple
@@ -147,6 +148,21 @@ def find_accounts(names: Collection[str]) -> dict[str, Account]:
             if _identifies_account(name, candidate):
                 accounts_by_name[name] = candidate
     return accounts_by_name
+
+
+def find_shared_names(named_accounts: Collection[Account]) -> set[str]:
+    """Return the IDs of those accounts whose display name also names another account."""
+    if not named_accounts:
+        return set()
+    ids_by_name = defaultdict[str, set[str]](set)
+    for other in _build_accounts(
+        users.find_by_full_names({account.display_name for account in named_accounts})
+    ):
+        for name in (other.display_name, other.username, other.email):
+            ids_by_name[name.lower()].add(other.id)
+    return {
+        account.id for account in named_accounts if ids_by_name[account.display_name.lower()] - {account.id}
+    }
 
 
 def is_created_after(user: Any, timestamp: datetime) -> bool:

@@ -77,6 +77,11 @@ def fetch_unprocessed_answers(ti: Any) -> UnprocessedAnswers:
     return reply if isinstance(reply, dict) else {}
 
 
+def fetch_turned_away(ti: Any) -> list[Any]:
+    """Return the users whose answer to the open question was not saved, and who have not answered since."""
+    return _fetch_list(ti, Call.TURNED_AWAY)
+
+
 def fetch_requester(ti: Any) -> RequesterInfo | None:
     """Identify the requester, or return ``None`` without the plugin."""
     reply: RequesterInfo | None = comms.pull_from_database(ti, Call.REQUESTER)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from airflow.sdk.timezone import utcnow
 
-from airflow_handoff._airflow import metrics
+from airflow_handoff._airflow import metrics, plugin_calls
 from airflow_handoff._request import outcomes, telemetry
 from airflow_handoff._request.definition import RequestArguments
 from airflow_handoff.compat import standard
@@ -25,6 +25,7 @@ from airflow_handoff.hitl.question import Answer
 from airflow_handoff.hitl.state import (
     THREADS,
     RequestState,
+    TurnedAway,
 )
 
 if TYPE_CHECKING:
@@ -68,6 +69,22 @@ class Notifications:
         """Note the messages that earlier processes sent, which are the ones that may need an update."""
         self._earlier_threads = state.threads
 
+    def include_turned_away(
+        self, state: RequestState, notifiers: Sequence[Notifier]
+    ) -> tuple[RequestState, Sequence[Notifier]]:
+        """Return the state and the notifiers that also ask the users whose answer could not be saved."""
+        level_notifiers = self.get_escalation_notifiers(range(state.level))
+        # A policy's timers start again with each round.
+        was_open = state.asked_at if state.policy else state.first_asked_at
+        if not (was_open and level_notifiers):
+            return state, notifiers
+        turned_away = tuple(
+            map(TurnedAway.model_validate, plugin_calls.fetch_turned_away(self.context["ti"]))
+        )
+        if not set(turned_away) <= set(state.turned_away):
+            notifiers = [*notifiers, *(notifier for notifier in level_notifiers if notifier not in notifiers)]
+        return transitions.record_turned_away(state, turned_away), notifiers
+
     def update_messages(self, state: RequestState, **event: Any) -> None:
         """Let notifiers edit their earlier messages to show the current progress or the outcome."""
         threads = dict(state.threads.items() & self._earlier_threads.items())
@@ -97,6 +114,8 @@ class Notifications:
 
         :param explanation: Why a timeout did not apply the default.
         """
+        if not (self.notifiers or self.policy.callables or state.threads):
+            return
         facts: dict[str, Any] = {
             "outcome": outcome,
             "by": None,

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from airflow_handoff.hitl.approvers import join_with_and
+from airflow_handoff.hitl.approvers import list_escalation_times
 from airflow_handoff.hitl.question import Answer, Vote
 
 if TYPE_CHECKING:
@@ -42,22 +42,9 @@ def build_policy_result(state: RequestState, outcome: str, code: str | None) -> 
 
 def describe_outcome(state: RequestState, outcome: str, answer: Answer | None, *, timedout: bool) -> str:
     """Summarize the outcome, for example ``approved by ada and bob``."""
-    decision = outcome.removeprefix("auto_").removesuffix("_by_rule").replace("_", " ")
-    if answer is None:
-        return decision
-    if state.kind in ("hitl", "branch") and answer.chosen_options:
-        decision = ", ".join(answer.chosen_options)
-    agreeing_votes: list[Answer] = [
-        vote for vote in state.votes if vote.chosen_options == answer.chosen_options
-    ]
-    names = [vote.respondent.name for vote in agreeing_votes or [answer] if vote.respondent]
-    if outcome.endswith("_by_rule"):
-        return f"{decision} by rule"
-    if timedout:
-        return f"{decision} by default"
-    if not names:
-        return decision
-    return f"{decision} by {join_with_and(names)}"
+    from airflow_handoff.hitl.presentation import status
+
+    return status.summarize_ending(status.build_task_ending(state, outcome, answer, timedout=timedout))
 
 
 def serialize_votes(counted_votes: Sequence[Vote]) -> list[dict[str, Any]]:
@@ -91,6 +78,10 @@ def build_record(
         fields["subject"] = state.question.subject
     if state.earlier:
         fields.update(earlier=serialize_votes(state.earlier), rounds=state.round)
+    if state.first_asked_at and (state.policy or state.refused):  # Its row may have been created again.
+        fields["asked_at"] = state.first_asked_at.isoformat()
+    if escalation_times := list_escalation_times(state, state.level):
+        fields["escalated_at"] = [due_at.isoformat() for due_at in escalation_times]
     if state.reminded_at:
         fields["reminded_at"] = [sent_at.isoformat() for sent_at in state.reminded_at]
     return fields

@@ -67,6 +67,8 @@ def record_outcome(
             "attachments",
             "explanation",
             "reminded_at",
+            "asked_at",
+            "escalated_at",
         )
         summary = {name: record[name] for name in names if name in record}
         comms.push_to_database(ti, keys.XCom.OUTCOME_SUMMARY, summary)

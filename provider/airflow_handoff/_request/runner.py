@@ -311,6 +311,7 @@ class RequestRunner:
         self.task._expose_question(state)  # Notifiers read the question from the task.
         notifying_started_at = utcnow()
         selected_notifiers = self.arguments.notifiers if notifiers is None else list(notifiers)
+        state, selected_notifiers = self.notifications.include_turned_away(state, selected_notifiers)
         if selected_notifiers:
             state = self.notifications.send(state, "asked", selected_notifiers)
             state = telemetry.record_event(state, "notified", len(selected_notifiers))

@@ -14,12 +14,13 @@ from airflow_handoff.compat.suspension import (
 )
 from airflow_handoff.hitl import transitions
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates
+from airflow_handoff.hitl.policy import needed_approvals
 from airflow_handoff.hitl.question import RESUMES_KEY, Respondent
 from airflow_handoff.hitl.state import (
     RequestState,
 )
 from airflow_handoff.hitl.validation import Accepted, validate_defaults
-from airflow_handoff.hitl.votes import compute_progress
+from airflow_handoff.hitl.votes import describe_cast_votes
 
 if TYPE_CHECKING:
     from airflow.sdk import BaseOperator, Context
@@ -41,7 +42,7 @@ def write_row(
     row = _upsert_row(
         ti_id=context["ti"].id,
         subject=question.subject,
-        body=_render_body_with_progress(state),
+        body=_render_row_body(state),
         options=question.options,
         defaults=_choose_row_defaults(state),
         multiple=question.multiple,
@@ -72,7 +73,7 @@ def _upsert_row(body: str | None, **row: Any) -> Any:
 
         if body is None or len(body.encode()) <= MYSQL_MAX_BYTES:
             raise
-    notice = "**This text is truncated. Open the request from the Requests menu to read all of it.**\n\n"
+    notice = "**This text is truncated. Handoff's request page has all of it.**\n\n"
     truncated = (notice + body).encode()[:MYSQL_MAX_BYTES].decode(errors="ignore")
     return comms.upsert_hitl_detail(body=truncated, **row)
 
@@ -93,22 +94,22 @@ def _build_trigger(
     )
 
 
-def _render_body_with_progress(state: RequestState) -> str | None:
-    """Append the voting progress to the body, the only place where the Airflow UI can show it."""
-    vote_progress = compute_progress(state)
+def _render_row_body(state: RequestState) -> str | None:
+    """Return text that stays true after the deciding vote, which does not write the row again."""
     body = state.question.body
     if state.result is not None or state.attachments:
         from airflow_handoff.hitl.presentation.result import render_full_body
 
         body = render_full_body(state)
-    if vote_progress is None:
+    # The plugin records the channel of each vote, and adds the current status to the Airflow UI.
+    if state.policy is None or all(vote.channel for vote in state.votes):
         return body
-    needs_one_approval = vote_progress.required_approvals == 1 and len(vote_progress.missing) == 1
-    if needs_one_approval and not state.votes:
-        return body
-    from airflow_handoff.hitl.presentation import text
+    from airflow_handoff.hitl.presentation.text import escape_markdown
 
-    return "\n\n".join(filter(None, (body, f"**{text.escape_markdown(vote_progress.sentence)}**")))
+    note = (
+        f"Approvals required: {needed_approvals(state.policy)}. Earlier votes: {describe_cast_votes(state)}."
+    )
+    return "\n\n".join(filter(None, (body, f"**{escape_markdown(note)}**")))
 
 
 def _choose_row_defaults(state: RequestState) -> tuple[str, ...] | None:

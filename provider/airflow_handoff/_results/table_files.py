@@ -6,9 +6,11 @@ import json
 
 from airflow_handoff.hitl.fields import rendering
 from airflow_handoff.hitl.presentation.result import ENGLISH
+from airflow_handoff.hitl.presentation.table_sums import serialize_sums
 from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables.review import Patch, Review
+from airflow_handoff.hitl.tables.totals import sum_released_table
 
 PROPOSED = "proposed.json"
 BEFORE = "before.json"
@@ -26,7 +28,7 @@ def encode_file(value: object) -> bytes:
 
 
 def summarize_table(review: Review) -> ShownTable:
-    """Add the counts, the first changes and the first rows to a table's description."""
+    """Add the counts, the sums, the first changes and the first rows to a table's description."""
     changes = list(review.compare_patches(Patch(), review.patch))
     rows = list(review.released.values())[:_PREVIEW_ROWS]
     while len(preview := rendering.render_rows(review.columns, rows, ENGLISH)) > _PREVIEW_CHARS:
@@ -38,6 +40,7 @@ def summarize_table(review: Review) -> ShownTable:
             truncate_at_word(str(change.format_change(ENGLISH)), max_chars=300)
             for change in changes[:_LISTED_CHANGES]
         ),
+        "sums": serialize_sums(sum_released_table(review)),
         "preview": preview,
         "preview_rows": len(rows),
     }

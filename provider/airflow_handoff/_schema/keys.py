@@ -96,6 +96,7 @@ class Call:
     REQUESTER = "handoff_requester"
     EMAIL_ADDRESSES = "handoff_email_addresses_"
     ROLE_MEMBERS = "handoff_role_members_"
+    TURNED_AWAY = "handoff_turned_away"
     ATTEMPTS = "handoff_attempts"
     CURRENT_ATTEMPTS = "handoff_current_attempts_of_"
     CHECKS_STARTS = "handoff_checks_starts"

@@ -41,6 +41,7 @@ class Attempt:
     end_date: datetime | None
     dag_version_id: UUID | str | None
     next_kwargs: Any
+    start_date: datetime | None = None
 
     @property
     def was_suspended(self) -> bool:
@@ -118,6 +119,7 @@ def _read_unsorted_attempts(record: RequestRecord) -> list[Attempt]:
                 columns.end_date,
                 columns.dag_version_id,
                 type_coerce(columns.next_kwargs, JSON),
+                columns.start_date,
             )
             query = query.where(*(columns[name] == getattr(key, name) for name in key_names))
             attempts += [Attempt(str(ti_id), *fields) for ti_id, *fields in session.execute(query)]

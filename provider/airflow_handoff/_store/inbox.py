@@ -138,13 +138,16 @@ def read_keys(
 ) -> list[RequestKey]:
     """Return the sorted keys of all matching requests.
 
-    :param active: Whether to include only tasks in :data:`ACTIVE_STATES`.
+    :param active: Whether to include only tasks in :data:`ACTIVE_STATES`. Otherwise those come first.
     :param with_votes: Whether to omit open requests without a vote. The others may be counting their first.
     """
     query = _select_keys(filters, active)
     if with_votes:
         query = query.where(~_match_open_requests() | (_select_state_field("votes") != "[]"))
-    return [RequestKey._make(row) for row in fetch_rows(sort_query(query, *_build_sort_columns(order)))]
+    sort_columns = _build_sort_columns(order)
+    if not active:
+        sort_columns = (_rank_by_progress(), *sort_columns)
+    return [RequestKey._make(row) for row in fetch_rows(sort_query(query, *sort_columns))]
 
 
 def read_id_page(filters: RequestFilters, after_ti_id: str | None, limit: int) -> dict[str, str]:
@@ -217,6 +220,14 @@ def _match_open_requests() -> ColumnElement[bool]:
     return HITLDetail.responded_at.is_(None) & TI.state.in_(sorted(SUSPENDED_STATES))
 
 
+def _rank_by_progress() -> ColumnElement[int]:
+    """Rank unanswered requests first, and then those whose answer may be a vote that is being counted."""
+    from airflow.models.hitl import HITLDetail
+
+    is_active = TI.state.in_(ACTIVE_STATES)
+    return case((is_active & HITLDetail.responded_at.is_(None), 0), (is_active, 1), else_=2)
+
+
 def _select_keys(filters: RequestFilters, active: bool) -> AnySelect:
     from airflow.models.hitl import HITLDetail
 
@@ -252,7 +263,7 @@ def _select_asked_at() -> Any:
 def _build_asked_at_column(dialect: str) -> Any:
     from airflow.models.hitl import HITLDetail
 
-    text = _select_state_field("asked_at")
+    text = func.coalesce(_select_state_field("first_asked_at"), _select_state_field("asked_at"))
     timestamp: Any
     if dialect == "postgresql":
         timestamp = cast(text, DateTime(timezone=True))

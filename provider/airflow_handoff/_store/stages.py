@@ -68,3 +68,11 @@ def _select_task_states(is_listed: bool, needs_index: bool) -> Any:
         TI.state.is_not(None) | (TI.map_index >= 0),
     )
     return query.where(TI.task_id.in_(bindparam("task_ids", expanding=True))) if is_listed else query
+
+
+def read_failed_instances(record: RequestRecord) -> list[tuple[str, int]]:
+    """Return the task ID and map index of each failed task instance in the request's run, in that order."""
+    query = select(TI.task_id, build_map_index_column()).where(
+        TI.dag_id == record.dag_id, TI.run_id == record.run_id, TI.state == "failed"
+    )
+    return sorted((task_id, map_index) for task_id, map_index in fetch_rows(query))

@@ -56,6 +56,19 @@ def find_by_name(name: str, usernames: Collection[str]) -> list[UserRow]:
     )
 
 
+def find_by_full_names(names: Collection[str]) -> list[UserRow]:
+    """Find the users whose full name, username or email address is one of *names*, in any case."""
+    from sqlalchemy import func
+
+    User = _import_fab_models().User
+    lowercase_names = [name.lower() for name in names]
+    # SQLite changes the case of ASCII letters only.
+    condition = _select_full_name().in_(list(names))
+    for column in (_select_full_name(), User.username, User.email):
+        condition |= func.lower(column).in_(lowercase_names)
+    return _fetch_user_rows(condition)
+
+
 def search_users(text: str, limit: int) -> list[UserRow]:
     """Find active users whose username, full name or email address contains *text*."""
     from sqlalchemy import func

@@ -318,16 +318,16 @@ def _fetch_pending_pages(filters: Mapping[str, Any]) -> Operation[list[Request]]
 
 
 def fetch_request(
-    ref: RequestRef, try_number: int | None = None, *, with_earlier: bool = False
+    ref: RequestRef, try_number: int | None = None, *, with_history: bool = False
 ) -> Operation[Request]:
     """Read one request.
 
     :param try_number: An earlier attempt to read (Airflow 3.2 and later).
-    :param with_earlier: Whether to ask the plugin for the earlier answers of the run.
+    :param with_history: Whether to ask the plugin for its timeline, and the earlier answers of its run.
     """
     params: dict[str, Any] = {"map_index": ref.map_index, **ref.instance}
-    if with_earlier:
-        params["earlier"] = "true"
+    if with_history:
+        params.update(earlier="true", timeline="true")
     if try_number is not None:
         params["try"] = try_number
     try:

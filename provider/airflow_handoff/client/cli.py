@@ -271,14 +271,14 @@ def dump_request(request: Request, url: str) -> dict[str, Any]:
 @json_option
 @pass_connection
 def show(connection: profile.Connection, *, request_name: str, try_number: int | None, as_json: bool) -> None:
-    """Show a request's question, form and answer, and the earlier answers of its run.
+    """Show a request's question, form, status and timeline, and the earlier answers of its run.
 
     REQUEST is dag/run/task, or dag/run/task/map_index for a mapped task. In a loop, append /iteration=N to
     select an iteration other than the latest.
     """
     with create_client(connection) as client:
         request = client.run(
-            calls.fetch_request(RequestRef.parse(request_name), try_number, with_earlier=True)
+            calls.fetch_request(RequestRef.parse(request_name), try_number, with_history=True)
         )
     if as_json:
         print_result(dump_request(request, connection.url), as_json=True)

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import re
 import shlex
-from collections.abc import Iterable, Mapping, Sequence
+import textwrap
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 import click
-from rich.cells import cell_len, set_cell_size
+from rich.cells import cell_len, chop_cells, set_cell_size
 from rich.console import Console
 from rich.markup import escape
 from rich.table import Table
@@ -17,13 +17,15 @@ from airflow_handoff._text import capitalize_first
 from airflow_handoff.client import times
 from airflow_handoff.client.request import Request
 from airflow_handoff.hitl import CALLBACK_ID, PATCH_FIELDS
+from airflow_handoff.hitl.delivery.links import build_request_query
 from airflow_handoff.hitl.fields import command_line
 from airflow_handoff.hitl.presentation import channels
 from airflow_handoff.hitl.presentation.markdown import render_text
 
 #: Rich's layout is too slow for longer tables.
 _MAX_WRAPPED_ROWS = 500
-_TALLY = re.compile(r"^\d+ of \d+: .*\.\s*\Z", re.MULTILINE)
+#: The narrowest terminal in which the other columns of a request fit beside its name, less that name.
+_MIN_COLUMNS_WIDTH = 70
 
 
 def print_requests(requests: Sequence[Request], empty_message: str, header: bool = True) -> None:
@@ -31,10 +33,33 @@ def print_requests(requests: Sequence[Request], empty_message: str, header: bool
     if not requests:
         click.echo(empty_message)
         return
-    headings = ("request", "subject", "options", "assignees", "created", "due")
-    _print_table(headings, map(_format_request_cells, sorted(requests, key=is_callback)), header)
+    has_status = all(request.description for request in requests)
+    headings = ("request", "subject", "options", "status" if has_status else "assignees", "created", "due")
+    rows = [_format_request_cells(request) for request in sorted(requests, key=is_callback)]
+    console = Console()
+    name_width = max(cell_len(row[0]) for row in rows)
+    is_too_long = len(rows) > _MAX_WRAPPED_ROWS
+    if console.is_terminal and (is_too_long or console.width < name_width + _MIN_COLUMNS_WIDTH):
+        _print_request_blocks(rows, console.width)
+    else:
+        _print_table(headings, rows, header)
     for request in requests:
         print_warnings(request)
+
+
+def _print_request_blocks(rows: Iterable[Sequence[str]], width: int) -> None:
+    """Print each name on a line of its own, so that it can be copied, and wrap the rest below it."""
+    for name, subject, options, status, created, due in rows:
+        click.echo(name)
+        details = (options, f"asked {created}", f"due {due}" if due else "")
+        for text in (subject, status, " · ".join(filter(None, details))):
+            for line in _wrap_text(text, width - 2):
+                click.echo(f"  {line}")
+
+
+def _wrap_text(text: str, width: int) -> Iterator[str]:
+    for line in textwrap.wrap(text, max(width, 1)):
+        yield from chop_cells(line, max(width, 2))  # Some characters take two cells.
 
 
 def print_warnings(request: Request) -> None:
@@ -61,7 +86,8 @@ def _format_users(users: Iterable[Mapping[str, str]]) -> str:
 def _format_request_cells(request: Request) -> tuple[str, ...]:
     facts = (request.handoff or {}) if request.waiting else {}
     assignees = _format_users(facts.get("waiting_for") or request.assigned_users)
-    subject = request.subject
+    description = request.description or {}
+    subject = " · ".join([request.subject, *description.get("sums", ())])
     if request.partition_key:
         subject += f" (partition {request.partition_key})"
     for obstacle in request.obstacles:
@@ -70,11 +96,19 @@ def _format_request_cells(request: Request) -> tuple[str, ...]:
         str(request.ref),
         subject,
         " | ".join(request.options),
-        "external callback" if is_callback(request) else assignees,
+        "external callback" if is_callback(request) else _format_status(description) or assignees,
         times.format_relative_time(request.asked_at),
         times.format_relative_time(facts["expires_at"]) if facts.get("expires_at") else "",
     )
     return tuple(map(_sanitize_line, cells))
+
+
+def _format_status(description: Mapping[str, Any]) -> str:
+    """Return the status in one line. Servers before 0.8 report none."""
+    text = description.get("text", "")
+    if description.get("notice"):
+        return f"{text.removesuffix('.')}. {description['notice']}"
+    return str(text)
 
 
 def _sanitize_line(text: str) -> str:
@@ -93,6 +127,7 @@ def print_request_details(request: Request, url: str) -> None:
     is_answered = request.response_received and not request.pending
     if is_answered:
         rows += _build_answer_rows(request)
+    rows += [("timeline", "\n".join(_describe_events(request.timeline)) or None)]
     for name, value in rows:
         if value is not None:
             first_line, *other_lines = replace_control_characters(str(value)).split("\n")
@@ -101,15 +136,6 @@ def print_request_details(request: Request, url: str) -> None:
                 click.echo(f"{'':<10}{text}".rstrip())
     if not is_answered:
         _print_fields(request)
-
-
-def _format_body(request: Request) -> str:
-    status = (request.progress or {}).get("sentence")
-    # The body ends with the status, for the Airflow UI.
-    body = render_text(request.body, limit=None).removesuffix(status or "")
-    if request.pending and status:  # It has the status from before the vote that is being counted.
-        body = _TALLY.sub("", body)
-    return body.rstrip()
 
 
 def _build_question_rows(request: Request) -> list[tuple[str, object]]:
@@ -122,7 +148,9 @@ def _build_question_rows(request: Request) -> list[tuple[str, object]]:
         ("state", f"{request.state}, try {request.try_number}"),
         ("digest", request.digest),
         ("subject", request.subject),
-        ("body", _format_body(request) or None),
+        ("body", render_text(request.body, limit=None).rstrip() or None),
+        ("rows", _describe_download(request)),
+        *(("sum", line) for line in (request.description or {}).get("sums", ())),
         *(("earlier", _describe_earlier_answer(answer)) for answer in request.earlier),
         ("earlier", _describe_omitted_answers(request)),
         ("options", options),
@@ -134,16 +162,51 @@ def _build_question_rows(request: Request) -> list[tuple[str, object]]:
 
 def _build_status_rows(request: Request, url: str) -> list[tuple[str, object]]:
     return [
-        ("status", (request.progress or {}).get("sentence")),
+        ("status", _describe_status(request)),
+        ("notice", (request.description or {}).get("notice")),
         *(("blocked", "{title}. {detail}\n{remedy}".format_map(obstacle)) for obstacle in request.obstacles),
-        *(("vote", vote) for vote in _describe_votes(request)),
+        *(("vote", vote) for vote in _describe_votes(request) if not request.timeline),
         ("you", capitalize_first(request.voted) if request.voted else None),
         ("level", _describe_escalation_level(request)),
         ("due", times.format_time_with_age((request.handoff or {}).get("expires_at")) or None),
-        ("page", request.page(url)),
+        ("page", _build_page_url(request, url)),
         ("note", _describe_unverified_assignees(request)),
         *(("warning", warning) for warning in request.warnings),
     ]
+
+
+def _describe_status(request: Request) -> str | None:
+    if request.description is None:
+        return (request.progress or {}).get("sentence")
+    return "\n".join(map(_sanitize_line, request.description["lines"] or [request.description["text"]]))
+
+
+def _describe_download(request: Request) -> str | None:
+    has_table = (request.handoff or {}).get("table")
+    if not (has_table or (request.description or {}).get("sums")):
+        return None
+    return f"To save all of them, run: handoff download {shlex.quote(str(request.ref))}"
+
+
+def _build_page_url(request: Request, base_url: str) -> str:
+    """Return the URL of Handoff's page, if the plugin is there to serve it."""
+    if request.description is None and request.handoff is None:
+        return request.page(base_url)
+    ref = request.ref
+    query = build_request_query(ref.dag_id, ref.run_id, ref.task_id, ref.map_index, ref.iteration)
+    return f"{base_url}/handoff/answer?{query}"
+
+
+def _describe_events(events: Iterable[Mapping[str, Any]]) -> Iterator[str]:
+    for event in events:
+        notes = f" ({', '.join(event['notes'])})" if event["notes"] else ""
+        comment = f": {event['comment']}" if event["comment"] else ""
+        time = times.format_local_time(event["at"])
+        yield _sanitize_line(f"{time}  {event['user']} {event['action']}{notes}{comment}")
+        for change in event["changes"]:
+            yield _sanitize_line(f"  {change}")
+        if omitted_count := event["change_count"] - len(event["changes"]):
+            yield f"  and {omitted_count:,} more"
 
 
 def _describe_omitted_answers(request: Request) -> str | None:

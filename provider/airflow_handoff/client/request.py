@@ -36,6 +36,8 @@ class Request:
     :param operator: The name of its task's operator, if known.
     :param earlier_total: The number of earlier requests, of which *earlier* has the latest.
     :param obstacles: The ``code``, ``title``, ``detail`` and ``remedy`` of everything that blocks it.
+    :param description: Its status or outcome, if the plugin reports that.
+    :param timeline: Its events, if they were requested.
     """
 
     ref: RequestRef
@@ -64,6 +66,8 @@ class Request:
     operator: str | None = None
     earlier_total: int = 0
     obstacles: tuple[Mapping[str, str], ...] = ()
+    description: Mapping[str, Any] | None = None
+    timeline: tuple[Mapping[str, Any], ...] = ()
 
     @classmethod
     def from_detail(cls, detail: Mapping[str, Any]) -> Request:
@@ -94,6 +98,8 @@ class Request:
             earlier=tuple(detail.get("earlier") or ()),
             earlier_total=detail.get("earlier_total") or 0,
             obstacles=tuple(detail.get("obstacles") or ()),
+            description=detail.get("description"),
+            timeline=tuple(detail.get("timeline") or ()),
             operator=task.get("operator_name"),
             mine=detail.get("mine", (detail.get("handoff") or {}).get("mine")),
             region={name: task[name] for name in ("region_id", "region_index") if name in task},
@@ -112,7 +118,8 @@ class Request:
     @property
     def asked_at(self) -> str:
         """The time when the request first opened. Unlike ``created_at``, it does not change after a vote."""
-        return (self.handoff or {}).get("asked_at") or self.created_at
+        asked_at = (self.description or {}).get("asked_at") or (self.handoff or {}).get("asked_at")
+        return asked_at or self.created_at
 
     @property
     def warnings(self) -> tuple[str, ...]:
@@ -171,6 +178,10 @@ class Request:
             fields["earlier_total"] = self.earlier_total
         if self.obstacles:
             fields["obstacles"] = [dict(obstacle) for obstacle in self.obstacles]
+        if self.description:
+            fields["description"] = dict(self.description)
+        if self.timeline:
+            fields["timeline"] = [dict(event) for event in self.timeline]
         fields |= {
             "state": self.state,
             "try_number": self.try_number,

@@ -192,6 +192,13 @@ def compute_escalation_level(state: RequestState, now: datetime) -> int:
     return max(state.level, due)
 
 
+def list_escalation_times(state: RequestState, level: int) -> list[datetime]:
+    """Return when each step up to *level* was reached in this round."""
+    if state.policy is None or state.asked_at is None:
+        return []
+    return [state.policy.due(state.asked_at, step.after) for step in state.policy.levels[:level]]
+
+
 def list_users_at_level(rules: Rules, level: int) -> tuple[Respondent, ...]:
     """Return the users who may answer at *level*. An empty result means unrestricted."""
     exclusive_level, users = _find_level_assignees(rules, level)

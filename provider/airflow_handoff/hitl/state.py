@@ -105,6 +105,13 @@ class TraceEvent(_StringListModel):
     detail: str = ""
 
 
+class TurnedAway(_FrozenModel):
+    """A user whose answer was not saved, and when they last tried."""
+
+    user: Respondent
+    tried_at: datetime
+
+
 class Undelivered(_FrozenModel):
     """Notifications that could not be delivered.
 
@@ -162,6 +169,7 @@ class ShownTable(_FrozenModel):
     :param hidden: The columns in which a value is masked.
     :param sum_columns: The columns that the Dag's author wants summed. If ``None``, the page chooses.
     :param sum_by: The column whose values must be summed separately, such as a currency.
+    :param sums: The sums of the released rows, for ``parse_sums``. Before 0.8, tables have none.
     """
 
     label: str
@@ -185,6 +193,7 @@ class ShownTable(_FrozenModel):
     hidden: tuple[str, ...] = ()
     sum_columns: tuple[str, ...] | None = None
     sum_by: str | None = None
+    sums: str | None = None
 
     @property
     def key_columns(self) -> tuple[str, ...]:
@@ -256,6 +265,7 @@ class RequestState(_FrozenModel):
     :param refused: The invalid answers received in this attempt.
     :param level: The last announced escalation level, starting at 0.
     :param asked_at: When this round started. Timers are relative to it.
+    :param first_asked_at: When the first round started. Before 0.8, requests have only *asked_at*.
     :param reminded_at: When each reminder was sent. Only the timeline reads it.
     :param wakes_at: The latest time at which a timer resumes the task.
     :param round: The revision round, starting at 1.
@@ -277,6 +287,7 @@ class RequestState(_FrozenModel):
     :param fatal: The JSON payload of a fatal callback that was escalated to a user.
     :param notified: Maps each notified user ID or address to the digest of the question that was sent.
     :param undelivered: The notifications that could not be delivered.
+    :param turned_away: The users who tried to answer, as of the last notifications. Only those read it.
     :param threads: Maps each address to the message that follow-ups reply to.
     :param slack_members: The Slack members who can answer, each with their user's ID or name.
     :param dag_params: The Dag's params, if the standard operators would add them to the form (Airflow 3.1).
@@ -297,6 +308,7 @@ class RequestState(_FrozenModel):
     refused: tuple[InvalidAnswer, ...] = ()
     level: int = 0
     asked_at: datetime | None = None
+    first_asked_at: datetime | None = None
     reminders: int = 0
     reminded_at: tuple[datetime, ...] = ()
     wakes_at: datetime | None = None
@@ -323,6 +335,7 @@ class RequestState(_FrozenModel):
     fatal: str | None = None
     notified: Annotated[dict[str, str], Field(alias="told")] = Field(default_factory=dict)
     undelivered: Annotated[Undelivered | None, Field(alias="untold")] = None
+    turned_away: tuple[TurnedAway, ...] = ()
     threads: dict[str, str] = Field(default_factory=dict)
     slack_members: tuple[tuple[str, str], ...] = ()
     dag_params: tuple[str, ...] = ()
@@ -351,8 +364,12 @@ class RequestState(_FrozenModel):
             omitted["result"] = {"table"}
         if self.result_round == 1:
             omitted["result_round"] = True
+        if self.first_asked_at is None:
+            omitted["first_asked_at"] = True
         if not self.reminded_at:
             omitted["reminded_at"] = True
+        if not self.turned_away:
+            omitted["turned_away"] = True
         if not self.dag_params:
             omitted["dag_params"] = True
         if self.routing is None:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 
-from airflow_handoff.hitl.approvers import map_voters_to_delegators
+from airflow_handoff.hitl.approvers import list_assignees_and_delegates, map_voters_to_delegators
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.policy import Excluded, Rules, unique_users
 from airflow_handoff.hitl.question import Question, Respondent, Vote
-from airflow_handoff.hitl.state import Delegation, InvalidAnswer, RequestState, Undelivered
+from airflow_handoff.hitl.state import Delegation, InvalidAnswer, RequestState, TurnedAway, Undelivered
 from airflow_handoff.hitl.task_rules import build_task_rules
 from airflow_handoff.hitl.verdict import Counted, apply_decision, find_next_timer
 
@@ -23,6 +23,8 @@ def schedule_next_timer(state: RequestState, now: datetime, min_delay: timedelta
     """Start the timers if necessary, and schedule the next one no sooner than *min_delay* from now."""
     if state.asked_at is None and (state.policy is not None or is_opening_overdue(state, now)):
         state = state.model_copy(update={"asked_at": now})
+    if state.first_asked_at is None:
+        state = state.model_copy(update={"first_asked_at": state.asked_at or now})
     due = find_next_timer(state)
     if state.deadline and state.wakes_at and state.deadline <= now < state.wakes_at:
         due = state.wakes_at  # The timeout was postponed for a delayed answer.
@@ -68,6 +70,14 @@ def record_row_assignees(state: RequestState, assignees: tuple[Respondent, ...])
 def record_resolver_call(state: RequestState, now: datetime) -> RequestState:
     """Record when the resolver was last called."""
     return state.model_copy(update={"people_at": now})
+
+
+def record_turned_away(state: RequestState, turned_away: tuple[TurnedAway, ...]) -> RequestState:
+    """Record who has tried to answer. After each new try, its user counts as not yet notified."""
+    new_users = [entry.user for entry in turned_away if entry not in state.turned_away]
+    recipient_ids = [user.id for user in list_assignees_and_delegates(state) if user.is_one_of(new_users)]
+    notified = state.notified | dict.fromkeys(state.notified.keys() & recipient_ids, "")
+    return state.model_copy(update={"turned_away": turned_away, "notified": notified})
 
 
 def record_reminder(state: RequestState, now: datetime) -> RequestState:

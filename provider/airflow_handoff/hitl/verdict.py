@@ -216,7 +216,7 @@ def _apply_vote(state: RequestState, decision: Counted) -> RequestState:
         state = state.replace_question(corrected_question)
     elif isinstance(decision, Revised) and decision.question is not None:
         updates = {"votes": (), "earlier": (*state.earlier, *decision.votes), "round": state.round + 1}
-        updates |= {"level": 0, "reminders": 0, "asked_at": None}
+        updates |= {"level": 0, "reminders": 0, "asked_at": None, "turned_away": ()}
         state = state.replace_question(decision.question)
     else:
         # A correction outlives its vote, which is the only record of its author.

@@ -75,13 +75,17 @@ def compute_progress(state: RequestState, now: datetime | None = None) -> VotePr
     )
 
 
-def describe_tally(state: RequestState) -> str:
-    """Describe the votes so far: ``1 of 2: ada approved.``"""
-    descriptions = [
+def describe_cast_votes(state: RequestState) -> str:
+    """List the votes with their corrections: ``ada approved, bob rejected``."""
+    return ", ".join(
         f"{_format_voter(vote)} {vote.verb}{_describe_changes(state, _include_own_corrections(state, vote))}"
         for vote in state.votes
-    ]
-    summary = ", ".join(descriptions) or "no votes yet"
+    )
+
+
+def describe_tally(state: RequestState) -> str:
+    """Describe the votes so far: ``1 of 2: ada approved.``"""
+    summary = describe_cast_votes(state) or "no votes yet"
     rules = state.policy or Rules()
     return f"{count_filled_slots(rules, state.votes)} of {needed_approvals(rules)}: {summary}."
 
@@ -104,14 +108,22 @@ def can_fill_slot(rules: Rules, votes: Sequence[Vote], user: Respondent) -> bool
     ) > count_filled_slots(rules, votes)
 
 
-def list_awaited_users(state: RequestState, now: datetime) -> list[Respondent]:
-    """Return the eligible users and delegates without a vote, except those of groups that are complete."""
-    slots = {user: delegator or user for user, delegator in map_voters_to_delegators(state, now).items()}
-    users = [user for user, slot in slots.items() if not state.find_vote(slot)]
+def map_awaited_users(state: RequestState, now: datetime) -> dict[Respondent, Respondent | None]:
+    """Map the users whose answer is needed to their delegators. Groups that are complete need none."""
+    awaited_users = {
+        user: delegator
+        for user, delegator in map_voters_to_delegators(state, now).items()
+        if not state.find_vote(delegator or user)
+    }
     rules = state.policy
     if state.kind != "approval" or rules is None or not rules.groups:
-        return users
-    return [user for user in users if can_fill_slot(rules, state.votes, slots[user])] or users
+        return awaited_users
+    useful_users = {
+        user: delegator
+        for user, delegator in awaited_users.items()
+        if can_fill_slot(rules, state.votes, delegator or user)
+    }
+    return useful_users or awaited_users
 
 
 def describe_vote_to_voter(state: RequestState, user: Respondent) -> str | None:

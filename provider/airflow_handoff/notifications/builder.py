@@ -25,6 +25,8 @@ from airflow_handoff.hitl.delivery import links
 from airflow_handoff.hitl.delivery.token import LinkClaim, LinkKeys
 from airflow_handoff.hitl.fields import CANONICAL, rendering
 from airflow_handoff.hitl.presentation import deadlines, markdown, result, text
+from airflow_handoff.hitl.presentation.checklist import YOU
+from airflow_handoff.hitl.presentation.description import Circumstances, describe_request
 from airflow_handoff.hitl.question import APPROVE, REJECT, Question, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.notifications import content, undone
@@ -233,7 +235,8 @@ def find_recipients(context: Context, now: datetime | None = None) -> dict[Respo
     """Return the recipients of the event, each with the auth manager's email address if known.
 
     Eligible users are notified once, and then only reminded. The outcome goes to everyone who was notified,
-    and to the requester. An approver whose correction was undone is notified, even if not an assignee.
+    and to the requester. An approver whose correction was undone is notified, even if not an assignee, and
+    so is a user who was turned away.
     """
     state = get_request_state(context)
     event = get_event(context)["event"]
@@ -246,9 +249,12 @@ def find_recipients(context: Context, now: datetime | None = None) -> dict[Respo
     without_vote = [
         user for user, delegator in eligible_users.items() if state.find_vote(delegator or user) is None
     ]
+    # A voter may have tried to change their vote.
+    turned_away = [entry.user for entry in state.turned_away]
+    asked_users = [user for user in eligible_users if user in without_vote or user.is_one_of(turned_away)]
     not_notified = [
         user
-        for user in _add_overruled_approvers(state, without_vote)
+        for user in _add_overruled_approvers(state, asked_users)
         if state.notified.get(user.id) != state.digest
     ]
     if event == "reminded" or (event == "escalated" and not not_notified):
@@ -395,6 +401,8 @@ class _NotificationBuilder:
         self._at_deadline = deadlines.describe_timeout(state, self._deadline)
         self._logical_date = content.format_logical_date(self._dag_run)
         self._form = content.render_form_values(state, self._event)
+        circumstances = Circumstances(turned_away=tuple(entry.user for entry in state.turned_away))
+        self._description = describe_request(state.question, state, circumstances, now)
         self._note = context.get("handoff_note")
 
     def build(self, person: Respondent | None, address: str, keys: LinkKeys | None) -> Notification:
@@ -491,11 +499,20 @@ class _NotificationBuilder:
 
     def _describe_event(
         self, person: Respondent | None, status: Eligible | Ineligible
-    ) -> content.Description:
+    ) -> content.Announcement:
         """Describe the event to one recipient."""
         state = self._state
         delegator = status.on_behalf_of if isinstance(status, Eligible) else None
-        mark, news = content.describe_event(state, self._event, delegator or person, self._now)
+
+        def format_name(name: str) -> str:
+            return YOU if person is not None and name in person.known_by else name
+
+        mark, news = content.describe_event(
+            state, self._description, self._event, delegator or person, format_name
+        )
+        if person is not None and self.is_open and person.is_one_of(self._description.turned_away):
+            mark = mark or "Answer again"
+            news = ("This request accepts answers again.", *news)
         if person is not None:
             news = (
                 *undone.describe_for_author(

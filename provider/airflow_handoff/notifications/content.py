@@ -12,11 +12,13 @@ from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.approvers import join_with_and, list_users_at_level
 from airflow_handoff.hitl.fields import display, resolve_field_type
 from airflow_handoff.hitl.presentation import result
+from airflow_handoff.hitl.presentation.checklist import NameFormatter
+from airflow_handoff.hitl.presentation.description import Description
 from airflow_handoff.hitl.presentation.text import escape_markdown, truncate_at_word
 from airflow_handoff.hitl.question import APPROVED_OUTCOMES, Respondent, drop_comment
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.tables import authors
-from airflow_handoff.hitl.votes import compute_progress, list_current_votes
+from airflow_handoff.hitl.votes import describe_cast_votes, list_current_votes
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -26,7 +28,7 @@ _FORMATS = result.ENGLISH
 MAX_CHANGES = 10
 INCOMPLETE_NOTICE = "This message does not show everything. Open the request to review all of it."
 #: A short label for the subject, and sentences for the message.
-Description = tuple[str, tuple[str, ...]]
+Announcement = tuple[str, tuple[str, ...]]
 
 
 def compute_deadline(state: RequestState, context: Context) -> datetime | None:
@@ -139,13 +141,16 @@ def _truncate_changes(changes: Sequence[str]) -> list[str]:
 
 
 def describe_event(
-    state: RequestState, event: Mapping[str, Any], user: Respondent | None, now: datetime
-) -> Description:
+    state: RequestState,
+    description: Description,
+    event: Mapping[str, Any],
+    user: Respondent | None,
+    format_name: NameFormatter,
+) -> Announcement:
     """Describe an event to *user*, who is the recipient or the recipient's delegator."""
     if closing := _describe_closing(state, event):
         return closing
-    vote_progress = compute_progress(state, now)
-    progress_lines = (vote_progress.sentence,) if vote_progress and state.votes else ()
+    progress_lines = _describe_progress(description, format_name)
     if event["event"] == "reminded":
         return "Reminder", ("This request is still waiting for an answer.", *progress_lines)
     if escalation := _describe_escalation(state, user):
@@ -163,6 +168,21 @@ def describe_event(
     return "", progress_lines
 
 
+def _describe_progress(description: Description, format_name: NameFormatter) -> tuple[str, ...]:
+    """Say who has voted, who is still needed and who tried to answer. A plain question needs none of it."""
+    checklist = description.checklist
+    lines = []
+    if checklist is not None and description.state is not None and not checklist.is_single_answer:
+        if description.replies:
+            lines.append(f"{describe_cast_votes(description.state)}.")
+        elif checklist.required > 1:
+            lines.append(f"This request needs {checklist.required} approvals.")
+        lines.append(f"{description.describe_status(format_name).text.removesuffix('.')}.")
+    if sentence := description.describe_turned_away(format_name):
+        lines.append(sentence)
+    return tuple(lines)
+
+
 def _describe_escalation(state: RequestState, user: Respondent | None) -> tuple[str, str] | None:
     """Return the label and the sentence for an escalation, unless *user* was assigned from the start."""
     if state.policy is None or state.level == 0:
@@ -176,7 +196,7 @@ def _describe_escalation(state: RequestState, user: Respondent | None) -> tuple[
     return "Escalated", f"This request was escalated to {names}."
 
 
-def _describe_closing(state: RequestState, event: Mapping[str, Any]) -> Description | None:
+def _describe_closing(state: RequestState, event: Mapping[str, Any]) -> Announcement | None:
     summary = event.get("said", "")
     respondent_name = event.get("by")
     comment = event.get("comment")

@@ -313,8 +313,8 @@ class Vote(BaseModel):
 class TableFacts(BaseModel):
     """The table of a request. The body has only its first rows."""
 
-    key: str | None = Field(
-        description="The column that identifies a row. If null, rows are numbered from 1."
+    key: str | list[str] | None = Field(
+        description="The column or columns that identify a row. If null, rows are numbered from 1."
     )
     editable: list[str]
     allow_exclude: bool
@@ -335,6 +335,50 @@ class Obstacle(BaseModel):
     title: str
     detail: str
     remedy: str = Field(description="Who can fix it, and how.")
+
+
+class Reply(BaseModel):
+    """An answer that counts."""
+
+    by: str
+    for_whom: str | None = Field(description="The delegator, if the user answered as a delegate.")
+    options: list[str]
+    at: datetime | None
+
+
+class Requirement(BaseModel):
+    """A line of the checklist of a pending request."""
+
+    group: str | None = Field(description="Null for the approvals that any assignee can give.")
+    filled: int
+    required: int
+    waiting_for: list[str] = Field(description="The assignees and delegates who can give a missing approval.")
+
+
+class RequestDescription(BaseModel):
+    """The facts about a request that every page and message shows. Texts may be reworded."""
+
+    status: str = Field(description="pending, approved, rejected, answered or closed.")
+    text: str = Field(description="Who is still needed, who has decided, or why it is closed.")
+    asked_at: datetime | None = Field(description="When it was first asked.")
+    answers: list[Reply]
+    checklist: list[Requirement]
+    lines: list[str] = Field(description="The checklist in words. Empty if `text` says as much.")
+    turned_away: list[str] = Field(description="The users whose answer was not saved.")
+    notice: str | None = Field(description="A sentence about those users.")
+    sums: list[str] = Field(description="The sums of its table after corrections, in English.")
+
+
+class TimelineEvent(BaseModel):
+    """Something that has happened to a request."""
+
+    at: datetime | None
+    user: str
+    action: str
+    comment: str | None
+    changes: list[str] = Field(description="The first ten of the `change_count` corrections.")
+    change_count: int
+    notes: list[str]
 
 
 class HandoffFacts(BaseModel):
@@ -453,10 +497,11 @@ class StoredEntries(BaseModel):
 
 
 class Requests(BaseModel):
-    """A page of Airflow's HITL details, each with three additional fields.
+    """A page of Airflow's HITL details, each with four additional fields.
 
     ``mine`` is true if the caller may answer. ``handoff`` contains Handoff's details, and is null for
-    requests from other providers. ``obstacles`` lists what blocks the request.
+    requests from other providers. ``obstacles`` lists what blocks the request, and ``description``
+    has its status or outcome.
     """
 
     hitl_details: list[dict[str, Any]]

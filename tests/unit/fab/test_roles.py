@@ -71,11 +71,11 @@ async def our_route(api: Api, dag_id: str, task_id: str, user: str) -> int:
 
 
 async def our_page(api: Api, dag_id: str, task_id: str, user: str) -> int:
-    """Approve on the answer page; the buttons of those who may not are disabled, and say why."""
+    """Approve on the answer page; those who may not get a reason instead of buttons."""
     address = "/handoff/answer?" + urlencode({"dag_id": dag_id, "run_id": "run", "task_id": task_id})
     page = await api.call("GET", address, user=user, cookie=True)
     sent = await send(api, address, {**form_of(page), "option": "Approve"}, user)
-    assert ('aria-describedby="why"' in page.text) is (sent.status_code == 403), page.text
+    assert ('id="why"' in page.text) is (sent.status_code == 403), page.text
     return {303: 200}.get(sent.status_code, sent.status_code)
 
 

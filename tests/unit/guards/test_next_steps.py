@@ -86,7 +86,9 @@ def open_request(build, /, **task_states):
 )
 def test_sentences(build, expected):
     state, prediction = open_request(build)
-    parts = describe_forecasts(state, prediction.forecasts, prediction.unaffected, shows_names=True)
+    parts = describe_forecasts(
+        state, prediction.forecasts, prediction.unaffected, prediction.survivors, shows_names=True
+    )
     assert "".join(f"`{part.text}`" if part.is_task else part.text for part in parts) == expected
 
 
@@ -111,4 +113,34 @@ def test_blocked_work(rule, task_states, expected):
         [step("build") >> step("tests"), ask()] >> step("deploy", rule) >> step("announce")
 
     _, prediction = open_request(build, **task_states)
-    assert prediction.blocked == expected
+    assert (prediction.blocked and prediction.blocked[:2]) == expected
+
+
+def test_task_that_a_rejection_starts_is_not_blocked():
+    def build():
+        approval = ApprovalOperator(task_id="ask", subject="Pay?", fail_on_reject=True)
+        [step("tests"), approval] >> step("deploy")
+        approval >> step("report", "one_failed") >> step("publish", "none_failed_min_one_success")
+        [step("lint"), approval] >> step("alert", "all_failed") >> step("page")
+
+    _, prediction = open_request(build, tests="failed", lint="failed")
+    assert prediction.blocked[:2] == (("deploy",), ("tests",))
+
+
+@pytest.mark.parametrize(
+    ("task_states", "ending"),
+    [({"choose": "success"}, ", but `pay` still runs."), ({"choose": "skipped"}, ".")],
+)
+def test_task_that_runs_around_a_rejection_is_named(task_states, ending):
+    def build():
+        choose = step("choose")
+        pay = step("pay", "none_failed_min_one_success")
+        ask() >> ApprovalOperator(task_id="cfo", subject="Pay?", fail_on_reject=True) >> pay
+        choose >> pay
+
+    state, prediction = open_request(build, **task_states)
+    parts = describe_forecasts(
+        state, prediction.forecasts, prediction.unaffected, prediction.survivors, shows_names=True
+    )
+    text = "".join(f"`{part.text}`" if part.is_task else part.text for part in parts)
+    assert text == f"Approve continues with `cfo`. Reject skips it{ending}"

@@ -82,7 +82,7 @@ def test_outcome_summary(kind: Any, outcome: str, chosen: str | None, said: str)
     """It names the voters who agree with the outcome."""
     by_people = not outcome.startswith("auto") and not outcome.endswith("rule")
     answer = chosen and Answer(chosen_options=(chosen,), respondent=ADA if by_people else None)
-    votes = [("ada", "Approve"), ("cleo", "Reject"), ("bob", "Approve")]
+    votes = [("ada", "Approve"), ("cleo", "Reject"), ("bob", "Approve")] if kind == "approval" else []
     state = RequestState(
         approval_key="k",
         kind=kind,

@@ -75,10 +75,12 @@ def test_two_of_three(driver: Driver) -> None:
     """The first vote updates the progress and the second decides. The result lists the voters."""
     task = ask(required_approvals=2, assigned_users=THREE, body="Release 7")
     first = driver.start(task)
-    assert driver.supervisor.row.body == "Release 7\n\n**0 of 2: no votes yet. Needs two more.**"
+    assert driver.supervisor.row.body == "Release 7"
     second = vote(driver, task, first, ADA)
     assert [item["respondent"]["name"] for item in asked(second)["votes"]] == ["ada"]
-    assert driver.supervisor.row.body == "Release 7\n\n**1 of 2: ada approved. Needs one more.**"
+    assert (
+        driver.supervisor.row.body == "Release 7\n\n**Approvals required: 2. Earlier votes: ada approved.**"
+    )
     assert [v["respondent"]["name"] for v in driver.supervisor.xcom("ask", "votes")] == ["ada"]
     assert second.handoff["digest"] == first.handoff["digest"]
     done = vote(driver, task, second, BOB)
@@ -97,7 +99,7 @@ def test_groups(driver: Driver) -> None:
     suspended = driver.start(task)
     assert [user.id for user in driver.supervisor.row.assigned_users] == ["ada", "bob", "3"]
     suspended = vote(driver, task, suspended, {"id": "ada", "name": "ada"})
-    assert "Needs one more of finance and one more of security." in driver.supervisor.row.body
+    assert "Approvals required: 3." in driver.supervisor.row.body
     suspended = vote(driver, task, suspended, {"id": "bob", "name": "bob"})
     assert vote(driver, task, suspended, CLEO).state == "success"
 

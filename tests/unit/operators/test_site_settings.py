@@ -67,7 +67,7 @@ READ_BY_OPERATOR = [
 ]
 #: The arguments that may need more than an assignment, and what the error must then name.
 ADVICE_FOR_ATTRIBUTES = {"form": '"params"', "params": '"params" instead', "options": "defaults ['OK']"}
-TIMES = ("asked_at", "wakes_at", "people_at", "deadline", "ti_id", "routing_dag_version")
+TIMES = ("asked_at", "first_asked_at", "wakes_at", "people_at", "deadline", "ti_id", "routing_dag_version")
 
 
 def start(ask, conf=None):

@@ -13,19 +13,28 @@ class BlockedWork(NamedTuple):
     """Tasks that cannot run, each after its parents.
 
     :param failed: The tasks whose failure stops them. If there are none, they have ended without running.
+    :param suspects: If a failure has stopped them although none is known, the tasks before them. The states
+        of a mapped request's run omit the other items, one of which may have failed.
     """
 
     tasks: tuple[str, ...]
     failed: tuple[str, ...]
+    suspects: frozenset[str] = frozenset()
 
 
-def find_blocked_work(run: OpenRequest, task_states: TaskStates) -> BlockedWork | None:
-    """Return the tasks that a failure stops, or else the request's children if none of them can start."""
+def find_blocked_work(run: OpenRequest, task_states: TaskStates, *, may_fail: bool) -> BlockedWork | None:
+    """Return the tasks that a failure stops, or else the request's children if none of them can start.
+
+    :param may_fail: Whether an answer can fail the request's task, which some trigger rules wait for.
+    """
     graph = run.graph
     downstream_ids = graph.find_relatives(run.node.task_id, upstream=False)
-    stopped_ids = _filter_by_state(task_states, {"upstream_failed"}) & downstream_ids
     # In a paused Dag, the scheduler has not applied the trigger rules.
-    stopped_ids.update(run.follow_decision(InstanceDecision("success")).stopped)
+    stopped_ids = set(run.follow_decision(InstanceDecision("success")).stopped)
+    if may_fail:
+        after_failure = run.follow_decision(InstanceDecision("failed"))
+        stopped_ids -= {*after_failure.running, *after_failure.uncertain}
+    stopped_ids |= _filter_by_state(task_states, {"upstream_failed"}) & downstream_ids
     if failed_ids := _find_causes(graph, stopped_ids, task_states):
         return BlockedWork(
             tuple(name for name in graph.nodes if name in stopped_ids), tuple(sorted(failed_ids))
@@ -33,7 +42,8 @@ def find_blocked_work(run: OpenRequest, task_states: TaskStates) -> BlockedWork 
     # A branch may well skip only some of them.
     children = run.node.children
     if children and children <= _filter_by_state(task_states, {"skipped", "upstream_failed"}):
-        return BlockedWork(tuple(sorted(children)), failed=())
+        suspects = [graph.find_relatives(name, upstream=True) for name in children & stopped_ids]
+        return BlockedWork(tuple(sorted(children)), failed=(), suspects=frozenset().union(*suspects))
     return None
 
 

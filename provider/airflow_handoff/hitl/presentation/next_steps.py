@@ -25,16 +25,25 @@ class Part(NamedTuple):
     omitted: Sequence[str] = ()
 
 
+class Survivors(NamedTuple):
+    """The later tasks that run, or may, although an answer has stopped the tasks before them."""
+
+    certain: tuple[str, ...] = ()
+    possible: tuple[str, ...] = ()
+
+
 def describe_forecasts(
     state: RequestState,
     forecasts: Mapping[str, Forecast],
     unaffected: Sequence[str] = (),
+    survivors: Mapping[str, Survivors] | None = None,
     *,
     shows_names: bool,
 ) -> list[Part]:
     """Return a sentence for each option that has an effect, or one for all if that says as much.
 
     :param unaffected: The downstream tasks that run after every answer.
+    :param survivors: The later tasks that each option does not stop.
     :param shows_names: Whether the user may know the task IDs. Otherwise the tasks are only counted.
     """
     options = state.question.options
@@ -46,7 +55,7 @@ def describe_forecasts(
         return _build_sentence(
             subject, forecasts[options[0]], shows_names, says_task=state.kind != "approval"
         )[:-1]
-    parts = _describe_options(state, forecasts, shows_names)
+    parts = _describe_options(state, forecasts, survivors or {}, shows_names)
     if unaffected:
         verb = "runs" if len(unaffected) == 1 else "run"
         ending = "either way" if len(options) == 2 else "whatever you choose"
@@ -55,7 +64,10 @@ def describe_forecasts(
 
 
 def _describe_options(
-    state: RequestState, forecasts: Mapping[str, Forecast], shows_names: bool
+    state: RequestState,
+    forecasts: Mapping[str, Forecast],
+    survivors: Mapping[str, Survivors],
+    shows_names: bool,
 ) -> list[Part]:
     """Return the sentences for options with different effects, each followed by a space."""
     options = state.question.options
@@ -68,8 +80,22 @@ def _describe_options(
     parts: list[Part] = []
     last_named: Sequence[str] = ()
     for option, forecast in forecasts.items():
-        parts += _build_sentence(_name_option(state, option), forecast, shows_names, last_named)
+        sentence = _build_sentence(_name_option(state, option), forecast, shows_names, last_named)
+        if sentence:  # The clause comes before the period and the space.
+            sentence[-2:-2] = _describe_survivors(survivors.get(option, Survivors()), shows_names)
+        parts += sentence
         last_named = () if forecast.skipped else forecast.continued
+    return parts
+
+
+def _describe_survivors(survivors: Survivors, shows_names: bool) -> list[Part]:
+    parts: list[Part] = []
+    if survivors.certain:
+        verb = "runs" if len(survivors.certain) == 1 else "run"
+        parts += [Part(", but "), *_list_tasks(survivors.certain, shows_names), Part(f" still {verb}")]
+    if survivors.possible:
+        conjunction = ", and " if parts else ", but "
+        parts += [Part(conjunction), *_list_tasks(survivors.possible, shows_names), Part(" may still run")]
     return parts
 
 

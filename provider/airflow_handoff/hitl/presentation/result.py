@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
@@ -11,6 +12,7 @@ from airflow_handoff.hitl.fields import Formats, rendering
 from airflow_handoff.hitl.fields.numbers import format_count, format_row_count
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
+from airflow_handoff.hitl.presentation.table_sums import describe_sums, parse_sums
 from airflow_handoff.hitl.presentation.text import escape_markdown, reveal_invisible
 from airflow_handoff.hitl.question import MAX_INPUT_BYTES, to_field_name
 from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
@@ -21,6 +23,14 @@ TOO_LARGE_NOTICE = (
     f"**The result is not shown, because it has more than {MAX_CHARS:,} characters.** Review it in the "
     "task's XCom `handoff_result` before you approve."
 )
+ROWS_ADVICE = "Handoff's request page has all of them."
+#: Up to 0.7, the task put this into the HITL row instead.
+_EARLIER_ROWS_ADVICE = (
+    "Open the request from the Requests menu to review all of them. If there is no such menu, Handoff's "
+    "plugin is missing, and the other rows cannot be shown."
+)
+#: Up to 0.7, the task also appended the votes, which the deciding vote leaves outdated.
+_EARLIER_TALLY = re.compile(r"(\A|\n\n)\*\*\d+ \w+ \d+\\?: .*\.\*\*\Z")
 
 
 def _join_paragraphs(*paragraphs: str | None) -> str:
@@ -80,13 +90,11 @@ def _render_table_summary(table: ShownTable | None, *, with_rows: bool) -> str:
     heading = f"**{describe_row_counts(table)}**"
     if table.field:
         heading = f"**{escape_markdown(table.label)}:** {describe_row_counts(table)}"
-    parts = [heading, "\n".join(f"- {line}" for line in changes)]
+    # The HITL row is not written again after the deciding vote, which can correct the sums.
+    sum_lines = [] if with_rows else describe_sums(parse_sums(table.sums), ENGLISH)
+    parts = [heading, *map(escape_markdown, sum_lines), "\n".join(f"- {line}" for line in changes)]
     if with_rows and table.preview_rows < table.released_rows:
-        parts.append(
-            f"**Only the first {table.preview_rows} rows are shown here.** Open the request from the "
-            "Requests menu to review all of them. If there is no such menu, Handoff's plugin is missing, and "
-            "the other rows cannot be shown."
-        )
+        parts.append(f"**Only the first {table.preview_rows} rows are shown here.** {ROWS_ADVICE}")
     if with_rows:
         parts.append(table.preview)
     return _join_paragraphs(*parts)
@@ -120,6 +128,11 @@ def render_full_body(state: RequestState, formats: Formats = ENGLISH) -> str | N
     if any(mark in body for mark in ("<", "```", "~~~")):
         return f"### Result\n\n{result}\n\n### Description\n\n{body}"
     return f"{body}\n\n### Result\n\n{result}"
+
+
+def upgrade_row_body(body: str) -> str:
+    """Return the body of a Handoff task's HITL row as this release would have written it."""
+    return _EARLIER_TALLY.sub("", body).replace(_EARLIER_ROWS_ADVICE, ROWS_ADVICE)
 
 
 def render_message_body(state: RequestState) -> str:

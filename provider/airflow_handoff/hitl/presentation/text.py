@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import unicodedata
 
 from airflow_handoff._text import capitalize_first
 
@@ -17,6 +18,9 @@ _UNCLEAR = re.compile(
     "[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\ufe00-\ufe0f\uffa0\U000e0100-\U000e01ef"
     f"{_SPACE_SYMBOL}{_TAB_SYMBOL}{_NEWLINE_SYMBOL}]"
 )
+_ACCENTS = re.compile("[\u0300-\u036f]")
+#: Letters that Unicode does not split into a base letter and an accent.
+_PLAIN_LETTERS = str.maketrans({"ø": "o", "ł": "l", "đ": "d", "\u0131": "i", "æ": "ae", "œ": "oe"})
 
 
 def escape_markdown(text: str) -> str:
@@ -68,6 +72,19 @@ def truncate_at_word(text: str, max_chars: int) -> str:
     if max_chars // 2 < len(whole_words) < max_chars:
         return f"{whole_words}…"
     return f"{text[: max_chars - 1]}…"
+
+
+def fold_text(text: str) -> str:
+    """Remove case and accents, so that ``muller`` finds ``Müller``."""
+    if text.isascii():
+        return text.lower()
+    unaccented_text = _ACCENTS.sub("", unicodedata.normalize("NFKD", text).casefold())
+    return unicodedata.normalize("NFC", unaccented_text).translate(_PLAIN_LETTERS)
+
+
+def build_natural_sort_key(text: str) -> str:
+    """Order text without regard to case and accents, and so that ``A-9`` comes before ``A-10``."""
+    return re.sub(r"\d+", lambda digits: digits[0].zfill(30), fold_text(text))
 
 
 def humanize_name(name: str) -> str:

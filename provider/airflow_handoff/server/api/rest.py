@@ -25,6 +25,7 @@ from airflow_handoff.server.errors import ApiError, register_error_handlers
 from airflow_handoff.server.limits import RequestLimitsMiddleware
 from airflow_handoff.server.pages import app as pages
 from airflow_handoff.server.pages.request import stages
+from airflow_handoff.server.pages.request.timeline import describe_timeline
 from airflow_handoff.server.services import downloads
 from airflow_handoff.server.services.answers import callbacks
 from airflow_handoff.server.services.answers.answer import AnswerService
@@ -272,12 +273,15 @@ async def show_request(
     iteration: LoopIteration = None,
     try_number: Annotated[int | None, Query(alias="try", ge=1, le=2**31 - 1)] = None,
     earlier: Annotated[bool, Query(description="Add the run's latest five earlier answers.")] = False,
+    timeline: Annotated[bool, Query(description="Add the events of the request.")] = False,
 ) -> dict[str, Any]:
     """Get a request with an additional ``handoff`` field. Earlier tries require Airflow 3.2+."""
     task_key = TaskKey(dag_id, run_id, task_id, map_index, iteration)
     detail = await listing.read_hitl_detail(task_key, try_number, user, airflow)
     if earlier and try_number is None:
         detail |= await run_in_threadpool(stages.describe_earlier_answers, task_key, user)
+    if timeline and try_number is None:
+        detail["timeline"] = await run_in_threadpool(describe_timeline, task_key, user)
     return detail
 
 

@@ -1,8 +1,9 @@
-"""Extend the HITL details that the Airflow UI receives for a pending Handoff request.
+"""Extend the HITL details that the Airflow UI receives for a Handoff request.
 
 * Prefill fields from a link. The UI of Airflow 3.3 and 3.4 ignores field values in links, and 3.1 and 3.2
   apply them only to fields without a default. The link's query is read from the ``Referer`` header.
-* Link to the request page, on which users correct a table instead of editing its patch as JSON.
+* Show the current status, and link to the request page. There, users correct a table instead of editing its
+  patch as JSON.
 * Mark which question was displayed; see ``shown_question.py``.
 * Show why the user's last answer was not accepted. The UI displays no reason before Airflow 3.4, and none for
   a 403 since. The reason is stored for a few minutes in a cookie scoped to the request's URL.
@@ -26,10 +27,11 @@ from airflow_handoff._store.records import TaskKey
 from airflow_handoff.compat import settings
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import PATCH_FIELDS
-from airflow_handoff.hitl.delivery.links import build_request_query, prefill_fields
+from airflow_handoff.hitl.delivery.links import prefill_fields
 from airflow_handoff.hitl.presentation.text import escape_markdown
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
+from airflow_handoff.server.middleware import airflow_status
 from airflow_handoff.server.services import signing
 from airflow_handoff.server.services.answers import shown_question
 from airflow_handoff.server.services.request import StoredRequest, is_handled_by_handoff
@@ -55,9 +57,14 @@ def extend_hitl_details(exchange: Exchange) -> BufferedResponse:
     if not isinstance(content, dict):
         return reply
     details = content.get("hitl_details", [content])
-    requests = _load_handoff_requests([detail for detail in details if not detail.get("response_received")])
-    if not requests:
+    all_requests = _load_handoff_requests(details)
+    if not all_requests:
         return reply
+    unanswered_details = [detail for detail in details if not detail.get("response_received")]
+    unanswered_keys = set(map(shown_question.parse_task_key, unanswered_details))
+    requests = {
+        task_key: request for task_key, request in all_requests.items() if task_key in unanswered_keys
+    }
     is_single_detail = details == [content]
     # If this setting is off, answers go directly to Airflow's endpoint, which ignores the markers.
     is_guarded = settings.get_boolean("guard_airflow_api")
@@ -65,8 +72,8 @@ def extend_hitl_details(exchange: Exchange) -> BufferedResponse:
         needs_cookie = is_guarded and is_single_detail
         return _add_marker_cookie(exchange, content, requests) if needs_cookie else reply
     if settings.get_boolean("ui_details"):
-        for detail in details:
-            _add_page_link(detail, requests, request.scope.get("root_path", ""))
+        _add_statuses(details, all_requests, request)
+        for detail in unanswered_details:
             if is_single_detail:
                 _add_values_and_error(detail, request)
             if is_guarded:
@@ -74,6 +81,16 @@ def extend_hitl_details(exchange: Exchange) -> BufferedResponse:
     if is_guarded:
         shown_question.add_markers(details, requests)
     return reply.copy_with_json(content)
+
+
+def _add_statuses(
+    details: list[dict[str, Any]], requests: Mapping[TaskKey, StoredRequest], request: Request
+) -> None:
+    """Add the statuses, without letting a failure keep the markers from being added."""
+    try:
+        airflow_status.add_statuses(details, requests, request.scope.get("root_path", ""))
+    except Exception:
+        log.exception("Could not add the status of a request to the Airflow UI")
 
 
 def _add_marker_cookie(
@@ -99,25 +116,6 @@ def _add_values_and_error(detail: dict[str, Any], request: Request) -> None:
     if reason := _read_error_cookie(request):
         notice = f"> **Your last answer was not accepted.** {escape_markdown(' '.join(reason.split()))}"
         detail["body"] = f"{notice}\n\n{detail.get('body') or ''}".rstrip()
-
-
-def _add_page_link(detail: dict[str, Any], requests: Mapping[Any, StoredRequest], root: str) -> None:
-    """Link to the request page if there is a form, result or file, which it shows more clearly."""
-    request = requests.get(shown_question.parse_task_key(detail))
-    if request is None or request.state is None:
-        return
-    state = request.state
-    if not (state.result or state.files or state.question.form):
-        return
-    record = request.record
-    query = build_request_query(
-        record.dag_id, record.run_id, record.task_id, record.map_index, record.iteration
-    )
-    text = "Open the request page"
-    if state.table and state.result:
-        text = "Review and correct the rows" if state.result.is_correctable else "Review the rows"
-    link = f"[{text}](<{root}/handoff/answer?{query}>)"
-    detail["body"] = f"{link}\n\n{detail.get('body') or ''}".rstrip()
 
 
 def _hide_patch_fields(detail: dict[str, Any], requests: Mapping[Any, StoredRequest]) -> None:

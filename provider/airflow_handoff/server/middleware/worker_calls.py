@@ -29,7 +29,7 @@ from airflow_handoff.server.pages.request import stages
 from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.audit import recording
 from airflow_handoff.server.services.request import is_handled_by_handoff
-from airflow_handoff.server.services.tasks import recovery, superseding, timeouts
+from airflow_handoff.server.services.tasks import recovery, superseding, timeouts, turned_away
 from airflow_handoff.server.services.users import identity, respondents
 
 log = logging.getLogger(__name__)
@@ -56,6 +56,7 @@ _CALLS: dict[str, Callable[[RequestRecord], Any]] = {
     Call.DELAYED_ANSWERS: timeouts.describe_unprocessed_answers,
     Call.REASSIGNMENTS: recovery.read_reassignments,
     Call.THREADS: recovery.read_notification_threads,
+    Call.TURNED_AWAY: turned_away.describe_turned_away,
     Call.REQUESTER: _describe_requester,
     Call.REQUESTER_CONTACTS: _list_requester_contacts,
     Call.TASK_OPTIONS: lambda record: limits.read_timeout_and_ignored_options(record.ti_id),

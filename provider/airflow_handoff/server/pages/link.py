@@ -32,13 +32,13 @@ from airflow_handoff.server.pages.drafts import browser_storage, form_input
 from airflow_handoff.server.pages.html import build_page_url, get_base_path, render_page
 from airflow_handoff.server.pages.localization import read_browser_formats
 from airflow_handoff.server.pages.request import downloads, receipt, view
-from airflow_handoff.server.pages.status import read_closure_reason, read_status
 from airflow_handoff.server.scope import HIDDEN_QUERY_KEY
 from airflow_handoff.server.services import signing
 from airflow_handoff.server.services.answers.answer import MAX_VOTE_ATTEMPTS, AnswerService
 from airflow_handoff.server.services.answers.shown_question import ShownQuestion
 from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.audit import reading
+from airflow_handoff.server.services.descriptions import read_description
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.users.identity import SignedUser, to_respondent
 from airflow_handoff.server.services.users.respondents import find_link_denial
@@ -124,7 +124,7 @@ class VerifiedLink:
         """Return whether the link must no longer give access to the request's content."""
         if self.is_expired or self.is_used(request):
             return True
-        return read_status(request.copy_with_vote_counted()).kind != "pending"
+        return not request.copy_with_vote_counted().is_open
 
 
 def _verify_link(
@@ -196,7 +196,7 @@ def _load_request(link: VerifiedLink) -> StoredRequest:
 def _explain_outdated_link(link: VerifiedLink, request: StoredRequest) -> str:
     row = request.record.row
     if request.status is RequestStatus.OVER and row and not row.responded_at:
-        return read_closure_reason(request)
+        return read_description(request).describe_status().text
     vote = request.state.find_vote(to_respondent(link.user)) if request.state else None
     if vote is not None and vote.changed:
         next_approvers = receipt.describe_next_approvers(request)
@@ -294,7 +294,7 @@ def _render_outcome_page(
     state = stored_request.copy_with_vote_counted().state
     page["title"] = "This request is closed"
     if page["status"].kind == "checking":
-        page["title"] = "The answer is being validated"
+        page["title"] = "This request has been answered"
     elif page["status"].kind == "pending":
         page["title"] = "This link has expired" if link.is_expired else "This link has been used"
     if state and page["status"].kind == "pending":

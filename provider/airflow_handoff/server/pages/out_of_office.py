@@ -22,6 +22,7 @@ from airflow_handoff.server.pages.localization import (
     read_submitted_formats,
 )
 from airflow_handoff.server.services.users import delegations
+from airflow_handoff.server.services.users.display_names import DisplayNames
 from airflow_handoff.server.services.users.respondents import can_verify_user
 
 if TYPE_CHECKING:
@@ -106,7 +107,7 @@ def _render_delegations(request: Request, user: BaseUser, status: int = 200, **c
         received=incoming,
         may_delegate=may_delegate,
         users=users.list_other_users(user) if may_delegate else (),
-        names=users.DisplayNames(),
+        names=DisplayNames(),
         now=now,
         mark=forms.create_csrf_token(f"user:{user.get_id()}"),
     )

@@ -13,38 +13,9 @@ from airflow_handoff.server.services.users.respondents import find_unknown_users
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
-    from airflow_handoff.server.services.users.identity import SignedUser
 
 _MAX_LISTED_USERS = 500
 _MAX_SUGGESTIONS = 5
-
-
-class DisplayNames(dict[str, str]):
-    """Maps usernames and email addresses to the one name that pages use, looking each one up once.
-
-    It includes the username, because users can edit their display name, so that is no evidence of who acted.
-
-    :param viewer: The logged-in user, who is called "you".
-    """
-
-    def __init__(self, viewer: BaseUser | SignedUser | None = None) -> None:
-        self.viewer_name = str(viewer.get_name()) if viewer else None
-
-    def __missing__(self, name: str) -> str:
-        # A numeric username would be looked up as the ID of another user.
-        account = None if name.isdecimal() else accounts.find_accounts([name]).get(name)
-        username = account.username if account else name
-        if username == self.viewer_name:
-            label = "you"
-        elif account and account.display_name not in ("", username):
-            label = f"{account.display_name} ({username})"
-        else:
-            label = username
-        return self.setdefault(name, label)
-
-    def format_with_delegator(self, name: str, delegator: str | None) -> str:
-        """Name a user who may have answered as a delegate."""
-        return f"{self[name]} for {self[delegator]}" if delegator else self[name]
 
 
 def build_header_context(user: BaseUser) -> dict[str, Any]:

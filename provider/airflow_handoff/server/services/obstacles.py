@@ -124,13 +124,16 @@ def _explain_users(users: Sequence[Respondent], availability: Availability) -> s
 
 
 def _check_later_tasks(outlook: Outlook) -> Obstacle | None:
-    blocked = outlook.prediction.blocked
-    if blocked is None or not outlook.may_read("TASK_INSTANCE"):
+    blocked = outlook.blocked_work
+    if blocked is None:
         return None
     detail = f"Whatever the answer, {_name_tasks(blocked.tasks)} will not run, because "
     if blocked.failed:
         detail += f"{_name_tasks(blocked.failed)} failed."
         remedy = "The Dag's owner can fix the failure, and clear what failed with its downstream tasks."
+    elif blocked.suspects:
+        detail += "an earlier task failed."
+        remedy = "The Dag's owner can clear those tasks."
     else:
         detail += "the run has already skipped that work."
         remedy = "The Dag's owner can clear those tasks."

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
 from airflow_handoff._airflow import apiserver
@@ -11,8 +11,9 @@ from airflow_handoff._schema.formats import FormatTooNew
 from airflow_handoff._store import stages, starts
 from airflow_handoff.hitl.guards import forecast
 from airflow_handoff.hitl.guards.blocked_work import BlockedWork, find_blocked_work
-from airflow_handoff.hitl.guards.consequences import OpenRequest
+from airflow_handoff.hitl.guards.consequences import Consequences, OpenRequest
 from airflow_handoff.hitl.guards.graph import Graph, UnreadableDag
+from airflow_handoff.hitl.presentation.next_steps import Survivors
 from airflow_handoff.server.services.lists import approval_keys
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users.identity import resolve_account
@@ -27,11 +28,13 @@ class Prediction(NamedTuple):
 
     :param forecasts: The effect of each option on the direct downstream tasks.
     :param unaffected: The downstream tasks that run after every answer.
+    :param survivors: For each option, the later tasks that run although it stops the tasks before them.
     """
 
     forecasts: Mapping[str, forecast.Forecast]
     unaffected: tuple[str, ...] = ()
     blocked: BlockedWork | None = None
+    survivors: Mapping[str, Survivors] | None = None
 
 
 class Outlook:
@@ -66,6 +69,21 @@ class Outlook:
         task_states = stages.read_task_states(record, *_list_relevant_tasks(graph, record.task_id))
         return predict_run(graph, record.task_id, question, frozenset(task_states.items()))
 
+    @property
+    def blocked_work(self) -> BlockedWork | None:
+        """The later tasks that cannot run, if the reader may know them."""
+        blocked = self.prediction.blocked
+        if blocked is None or not self.may_read("TASK_INSTANCE"):
+            return None
+        if not blocked.suspects:
+            return blocked
+        failed_names = [
+            f"{task_id}[{map_index}]" if map_index >= 0 else task_id
+            for task_id, map_index in stages.read_failed_instances(self._request.record)
+            if task_id in blocked.suspects
+        ]
+        return blocked._replace(failed=tuple(failed_names))
+
 
 # A task can have thousands of children. Each version of a Dag has one graph object.
 @functools.lru_cache(maxsize=256)
@@ -87,10 +105,35 @@ def predict_run(
     node = graph.nodes[task_id]
     task_states = dict(known_states)
     run = OpenRequest(graph, node, task_states)
-    blocked = find_blocked_work(run, task_states)
     if not forecast.is_predictable(node):
-        return Prediction({}, blocked=blocked)
-    running = [set(outcome.running) for outcome in forecast.forecast_consequences(run, question).values()]
-    always_running = set.intersection(*running) if len(running) == len(question.options) else set()
+        return Prediction({}, blocked=find_blocked_work(run, task_states, may_fail=True))
+    consequences = forecast.forecast_consequences(run, question)
+    is_complete = len(consequences) == len(question.options)
+    may_fail = not is_complete or any(outcome.state == "failed" for outcome in consequences.values())
+    running = [set(outcome.running) for outcome in consequences.values()]
+    always_running = set.intersection(*running) if is_complete else set()
+    forecasts = forecast.forecast_options(graph, node, question, task_states)
+    survivors = {
+        option: _find_survivors(graph, outcome, forecasts[option], always_running)
+        for option, outcome in consequences.items()
+    }
+    if node.is_mapped:  # Most tasks after it are uncertain, only because they depend on the other items.
+        survivors = {option: Survivors(tasks.certain) for option, tasks in survivors.items()}
     unaffected = tuple(name for name in run.downstream_tasks if name in always_running)
-    return Prediction(forecast.forecast_options(graph, node, question, task_states), unaffected, blocked)
+    return Prediction(
+        forecasts, unaffected, find_blocked_work(run, task_states, may_fail=may_fail), survivors
+    )
+
+
+def _find_survivors(
+    graph: Graph, outcome: Consequences, direct_effect: forecast.Forecast, always_running: Collection[str]
+) -> Survivors:
+    """Return the tasks that run although an answer has stopped the tasks before them."""
+    if not (direct_effect.skipped or direct_effect.fails):
+        return Survivors()
+    expected_ids = {*always_running, *direct_effect.continued}
+    expected_ids.update(*(graph.find_relatives(name, upstream=False) for name in direct_effect.continued))
+    return Survivors(
+        tuple(name for name in outcome.running if name not in expected_ids),
+        tuple(name for name in outcome.uncertain if name not in expected_ids),
+    )

@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from datetime import datetime, timezone
 
-from airflow_handoff._schema import keys
-from airflow_handoff._store import xcoms
 from airflow_handoff.hitl.approvers import (
     compute_escalation_level,
     list_users_at_level,
@@ -15,7 +13,6 @@ from airflow_handoff.hitl.policy import needed_approvals
 from airflow_handoff.hitl.question import APPROVE, Respondent, Vote
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.votes import has_quorum
-from airflow_handoff.server.services.request import StoredRequest
 
 
 def find_missing_voters(state: RequestState, can_answer: Callable[[Respondent], bool]) -> list[Respondent]:
@@ -52,13 +49,3 @@ def find_missing_voters(state: RequestState, can_answer: Callable[[Respondent], 
         if has_quorum(rules, approvals):
             return []
     return missing_voters
-
-
-def read_not_opened_reason(request: StoredRequest) -> str:
-    """Return why a task failed instead of opening its request, if it has recorded that."""
-    if request.record.state != "failed":
-        return ""
-    reason = xcoms.read_task_xcoms([request.record], keys.XCom.NOT_OPENED).get(request.task_key)
-    if not isinstance(reason, str):
-        return ""
-    return f"This request could not be opened: {reason}"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import Enum
@@ -203,7 +204,13 @@ class StoredRequest:
     @property
     def is_withdrawn(self) -> bool:
         """Whether the task has been woken to announce a withdrawal."""
-        return self.status is RequestStatus.BUSY and isinstance(self._parse_resume_event(), events.Withdrawn)
+        return self.withdrawal is not None
+
+    @property
+    def withdrawal(self) -> events.Withdrawn | None:
+        """The withdrawal that has woken the task, if one has."""
+        event = self._parse_resume_event() if self.status is RequestStatus.BUSY else None
+        return event if isinstance(event, events.Withdrawn) else None
 
     @property
     def is_pending(self) -> bool:
@@ -211,6 +218,11 @@ class StoredRequest:
         if (status := self.status) is RequestStatus.BUSY:
             return self.state is not None and not self.is_withdrawn
         return status is RequestStatus.OPEN or self.vote_being_counted is not None
+
+    @property
+    def is_open(self) -> bool:
+        """Whether its row awaits an answer, even if the task has not suspended yet."""
+        return self.status in (RequestStatus.OPEN, RequestStatus.BUSY) and not self.is_withdrawn
 
     def is_late(self, arrived_at: datetime) -> bool:
         """Return whether an answer arrived after the deadline, which a running task may still move."""
@@ -233,7 +245,7 @@ class StoredRequest:
         """Return the assignees and delegates whose answer is still needed."""
         if self.state is None or self.state.policy is None:
             return self.list_current_assignees(now)
-        return votes.list_awaited_users(self.state, now)
+        return list(votes.map_awaited_users(self.state, now))
 
     @property
     def question_number(self) -> int:
@@ -295,17 +307,14 @@ class StoredRequest:
         row = self.record.row
         return bool(self.state and self.status is RequestStatus.ANSWERED and row and not row.responded_by)
 
-    @property
-    def vote_being_counted(self) -> Decision | None:
-        """The decision for the unprocessed vote in the HITL row, if the request will reopen after it.
-
-        The row holds only one answer, so other votes must wait until the task has counted it.
-        """
+    @functools.cached_property
+    def decision_in_row(self) -> Decision | None:
+        """What the policy makes of the answer in the HITL row, until the task has processed it."""
         state = self.state
         row = self.record.row
-        if state is None or state.policy is None or row is None or row.responded_at is None:
+        if state is None or state.policy is None or row is None:
             return None
-        if self.status is not RequestStatus.ANSWERED or row.responded_by is None:
+        if row.responded_at is None or row.responded_by is None:
             return None
         answer = Answer(
             chosen_options=row.chosen_options,
@@ -316,7 +325,17 @@ class StoredRequest:
             },
             respondent=Respondent.from_value(row.responded_by),
         )
-        decision = evaluate_event(state, answer, row.responded_at)
+        return evaluate_event(state, answer, row.responded_at)
+
+    @property
+    def vote_being_counted(self) -> Decision | None:
+        """The decision for the unprocessed vote in the HITL row, if the request will reopen after it.
+
+        The row holds only one answer, so other votes must wait until the task has counted it.
+        """
+        if self.status is not RequestStatus.ANSWERED:
+            return None
+        decision = self.decision_in_row
         # Revised is a subclass of Rejected, and is followed by a different question.
         will_reopen = isinstance(decision, Refused | Counted) and not isinstance(
             decision, Approved | Rejected

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from airflow_handoff.compat import settings
-from airflow_handoff.server.middleware import airflow_ui
+from airflow_handoff.server.middleware import airflow_status, airflow_ui
 from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 from airflow_handoff.server.services.answers import shown_question
 from airflow_handoff.server.services.request import RequestStatus
@@ -92,6 +92,7 @@ def known(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
         return {place: requests[0] for place in places if requests}
 
     monkeypatch.setattr(airflow_ui, "_load_handoff_requests", ours)
+    monkeypatch.setattr(airflow_status, "add_statuses", lambda *_: None)
     monkeypatch.setattr(settings, "get_boolean", lambda name: True)
     return requests
 
@@ -123,8 +124,9 @@ def test_details_include_question_marker(known: list[Any]) -> None:
 
 def test_ui_details_can_be_turned_off_without_the_stale_tab_check(monkeypatch, known):
     """The link, the values and the error go, and the marker stays."""
-    known[0].state.files = ("report.pdf",)
-    vars(known[0].record).update(dag_id="dag", run_id="run", task_id="task", map_index=-1, iteration=None)
+    monkeypatch.setattr(
+        airflow_status, "add_statuses", lambda details, *_: details[0].update(body="/handoff/answer")
+    )
     cookie = airflow_ui.build_error_cookie("Too much.", "/x").partition(";")[0]
     extended = ask(cookie=cookie)[1]
     assert "Too much." in extended["body"]
@@ -134,6 +136,12 @@ def test_ui_details_can_be_turned_off_without_the_stale_tab_check(monkeypatch, k
     assert "body" not in plain
     assert plain["params"] == QUESTION["params"] != extended["params"]
     assert blanks(plain) == blanks(extended) == shown_question.encode_as_spaces("ti-2:abc")
+
+
+def test_marker_is_added_even_if_the_status_cannot_be_read(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise a stale tab could answer."""
+    monkeypatch.setattr(airflow_status, "add_statuses", lambda *_: 1 / 0)
+    assert blanks(ask()[1]) == shown_question.encode_as_spaces("ti-2:abc")
 
 
 def test_choice_keeps_its_empty_form() -> None:

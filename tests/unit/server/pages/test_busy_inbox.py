@@ -158,7 +158,7 @@ async def test_lists_filter_by_awaited_user_and_by_pending(api, dag_id):
     rows.change_run(dag_id, "run", triggering_user_name="bob")
     assert await subjects(api, dag_id, view="all", assignee="Alice") == ["hers"]
     assert await subjects(api, dag_id, view="all", assignee="bob") == ["voted"]
-    assert await subjects(api, dag_id, "bob", view="asked", pending=1) == ["voted", "hers", "unassigned"]
+    assert await subjects(api, dag_id, "bob", view="asked", pending=1) == ["unassigned", "hers", "voted"]
 
 
 async def test_an_open_list_changes_after_a_reassignment(api, dag_id):

@@ -1,6 +1,6 @@
 """Apply one answer to several requests from the inbox.
 
-Only requests that the inbox displays in full can be answered this way, so nothing is approved unseen.
+A request is left out if its page shows more than the inbox does, so that nothing is approved unseen.
 """
 
 from __future__ import annotations
@@ -11,7 +11,8 @@ import contextlib
 import json
 import textwrap
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING, NamedTuple
 from uuid import UUID
@@ -25,16 +26,19 @@ from airflow_handoff._store.records import TaskKey
 from airflow_handoff._text import decode_unpadded_base64
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.policy import needed_approvals
-from airflow_handoff.hitl.presentation.markdown import render_text
 from airflow_handoff.hitl.question import COMMENT, REJECT
 from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
+from airflow_handoff.server.pages.request import stages
 from airflow_handoff.server.services.answers.answer import AnswerService, NotSavedYet
 from airflow_handoff.server.services.answers.saving import AcceptedAnswer
 from airflow_handoff.server.services.answers.shown_question import ShownQuestion
 from airflow_handoff.server.services.answers.validation import Submission
+from airflow_handoff.server.services.descriptions import read_descriptions
+from airflow_handoff.server.services.outlook import Outlook
 from airflow_handoff.server.services.request import StoredRequest
+from airflow_handoff.server.services.users.identity import to_respondent
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
@@ -44,9 +48,6 @@ MAX_BATCH_REQUESTS = 200
 _CONCURRENCY = 8
 #: Longer error messages are truncated.
 _MAX_REASON_CHARS = 240
-#: The longest body that the inbox displays, as visible text and as Markdown source.
-MAX_BODY_CHARS = 240
-MAX_SOURCE_CHARS = 2_000
 #: The number of failed requests listed in the summary, which has to fit in a URL.
 _MAX_LISTED_FAILURES = 20
 
@@ -115,24 +116,25 @@ class SelectedRequest(NamedTuple):
 _SELECTION_ADAPTER = TypeAdapter(SelectedRequest)
 
 
-def explain_why_not_batchable(request: StoredRequest, option: str = "") -> str:
-    """Return why a request cannot be answered in a batch, or an empty string."""
-    if request.state and request.state.files:
-        return "has a table" if request.state.table else "has attachments"
-    if request.question.form:
-        return "has a form"
-    policy = request.state.policy if request.state else None
-    comment = policy.comment if policy else None
-    if comment == "required" or (comment == "required_on_reject" and option == REJECT):
-        return "requires a comment"
-    body = request.render_body_and_result()
-    if request.state and request.state.result and request.state.result.value is None:
-        return "has a result that is too large to show"
-    # The dashes that underline a table's headings do not count.
-    words = (word for word in render_text(body[:MAX_SOURCE_CHARS]).split() if word.strip("-"))
-    if len(body) > MAX_SOURCE_CHARS or len(" ".join(words)) > MAX_BODY_CHARS:
-        return "has a long description"
-    return ""
+def _find_review_reasons(
+    requests: Mapping[str, StoredRequest], user: BaseUser, option: str
+) -> dict[str, str]:
+    """Return why each request must be answered on its page, or an empty string. Blocks on the database."""
+    reader = to_respondent(user)
+    reasons = {}
+    for (key, request), description in zip(
+        requests.items(), read_descriptions(list(requests.values())), strict=True
+    ):
+        reasons[key] = description.find_review_reason(reader, option)
+        if reasons[key] or description.ending:
+            continue
+        # A list omits these facts, because they take several queries for each request.
+        circumstances = description.circumstances._replace(
+            has_blocked_work=Outlook(request, user).blocked_work is not None,
+            has_earlier_values=stages.has_earlier_values(request, user),
+        )
+        reasons[key] = replace(description, circumstances=circumstances).find_review_reason(reader, option)
+    return reasons
 
 
 def encode_selection(request: StoredRequest) -> str:
@@ -213,6 +215,12 @@ async def answer_selected_requests(
             400, f"{len(checkbox_values)} requests are selected: answer at most {MAX_BATCH_REQUESTS} at once."
         )
     requests, may_answer = await run_in_threadpool(_load_selected_requests, checkbox_values, user)
+    permitted_requests = {
+        checkbox_value: request
+        for checkbox_value, (request, _) in requests.items()
+        if may_answer[request.record.dag_id]
+    }
+    review_reasons = await run_in_threadpool(_find_review_reasons, permitted_requests, user, option)
     service = AnswerService.from_settings()
     semaphore = asyncio.Semaphore(_CONCURRENCY)
 
@@ -223,7 +231,7 @@ async def answer_selected_requests(
     ready_answers = {
         checkbox_value: (request, build_submission(expected))
         for checkbox_value, (request, expected) in requests.items()
-        if may_answer[request.record.dag_id] and not explain_why_not_batchable(request, option)
+        if may_answer[request.record.dag_id] and not review_reasons[checkbox_value]
     }
     batch_results = await service.submit_batch(list(ready_answers.values()))
     accepted_answers = dict(zip(ready_answers, batch_results, strict=True))
@@ -239,7 +247,7 @@ async def answer_selected_requests(
             request, _ = requests.get(checkbox_value, (None, None))
             subject = request.record.row.subject if request and request.record.row else ""
             name = f"{subject} ({task_key})"
-            if request and (review_reason := explain_why_not_batchable(request, option)):
+            if request and (review_reason := review_reasons[checkbox_value]):
                 return AnswerResult(
                     is_saved=False, text=f"{name} {review_reason}", page_url=build_url(request)
                 )

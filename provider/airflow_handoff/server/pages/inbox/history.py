@@ -13,44 +13,52 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries
 from airflow_handoff._store import records
 from airflow_handoff._store.records import RequestRecord, TaskKey
-from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.delivery.links import build_request_query
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.files import File
+from airflow_handoff.hitl.presentation.status import Ending, Reply, Status, describe_ending
 from airflow_handoff.hitl.presentation.text import describe_run_trigger, reveal_invisible
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import users
 from airflow_handoff.server.pages.html import build_page_url, get_base_path, render_markdown, render_page
+from airflow_handoff.server.pages.inbox.previews import describe_table
 from airflow_handoff.server.pages.localization import read_browser_formats
 from airflow_handoff.server.pages.request.timeline import (
     TimelineEntry,
     convert_log_entry,
     describe_logged_action,
 )
-from airflow_handoff.server.pages.status import (
-    Status,
-    build_answer_status,
-    classify_answer,
-    describe_task_result,
-    read_closure_reason,
-)
+from airflow_handoff.server.pages.task_facts import describe_task_result
 from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.audit import corrected_cells, effects, history, reading, snapshots
 from airflow_handoff.server.services.audit.history import RecordedAttempt
 from airflow_handoff.server.services.audit.snapshots import from_stored_file
+from airflow_handoff.server.services.descriptions import find_intervention, read_description, read_final_table
 from airflow_handoff.server.services.lists.runs import read_outcomes
+from airflow_handoff.server.services.users.display_names import DisplayNames
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
 
+_EXPLAINED_OUTCOMES = (
+    "not_opened",
+    "run_timed_out",
+    "cleared",
+    "task_failed",
+    "task_success",
+    "task_skipped",
+)
+
 
 def iter_history_rows(
-    request: Request, attempts: Sequence[RecordedAttempt], names: users.DisplayNames
+    request: Request, attempts: Sequence[RecordedAttempt], names: DisplayNames
 ) -> Iterator[dict[str, Any]]:
     """Yield the rows of the history list."""
     outcomes = read_outcomes([attempt.request for attempt in attempts if attempt.request])
+    formats = read_browser_formats(request)
     for attempt in attempts:
-        row = _summarize_attempt(attempt, names) | {"notes": list(_iter_notes(attempt, names))}
+        row = _summarize_attempt(attempt, names)
+        row["notes"] = list(_iter_notes(attempt, row["status"], names))
         task_key = attempt.task_key
         stored_request = attempt.request
         row["record"] = stored_request and stored_request.record
@@ -62,7 +70,9 @@ def iter_history_rows(
                 row["requester"] or names[describe_run_trigger(record.started_by, record.run_type)]
             )
             row["url"] = build_page_url(request, record)
-            row["result"] = describe_task_result(stored_request, outcomes.get(attempt.ti_id))
+            outcome = outcomes.get(attempt.ti_id)
+            row["result"] = describe_task_result(stored_request, outcome, row["ending"])
+            row["table"] = describe_table(read_final_table(outcome), formats)
         else:
             iteration = task_key.iteration if isinstance(task_key.iteration, int) else None
             query = build_request_query(
@@ -87,7 +97,7 @@ def render_record_page(request: Request, task_key: TaskKey, user: BaseUser) -> R
     current_url = None
     if current_record and current_record.row:
         current_url = build_page_url(request, current_record)
-    names = users.DisplayNames(user)
+    names = DisplayNames(user)
     return render_page(
         request,
         "record.html",
@@ -106,58 +116,50 @@ def render_record_page(request: Request, task_key: TaskKey, user: BaseUser) -> R
     )
 
 
-def _summarize_attempt(attempt: RecordedAttempt, names: users.DisplayNames) -> dict[str, Any]:
+def _summarize_attempt(attempt: RecordedAttempt, names: DisplayNames) -> dict[str, Any]:
     requester_name = ""
     if requester := attempt.requester:
         requester_name = names[describe_run_trigger(requester.username or requester.name, requester.run_type)]
+    ending = _find_ending(attempt)
     return {
+        "ending": ending,
         "subject": (attempt.question and attempt.question.subject) or attempt.task_key.task_id,
         "task_key": attempt.task_key,
         "requester": requester_name,
-        "status": _describe_status(attempt, names),
+        "status": _describe_status(ending, names),
         "answered_at": attempt.last_activity_at,
     }
 
 
-def _describe_status(attempt: RecordedAttempt, names: users.DisplayNames) -> Status:
-    if withdrawals := attempt.filter_entries(entries.Withdrawn):
-        return Status("closed", f"Withdrawn by {names[withdrawals[-1].owner or '']}")
-    if marks := attempt.filter_entries(entries.Marked):
-        return Status("closed", f"Marked as successful by {names[marks[-1].owner or '']}")
-    if attempt.outcome:
-        return _describe_outcome(attempt, attempt.outcome, names)
-    if not (attempt.request and (row := attempt.request.record.row)):
-        if attempt.filter_entries(entries.Unreadable):
-            return Status("closed", "Closed, but its record cannot be read")
-        return Status("closed", "Closed without a recorded outcome")
-    if row.responded_at is None:
-        return Status("closed", read_closure_reason(attempt.request))
-    respondent_name = names[row.responded_by["name"]] if row.responded_by else None
-    return build_answer_status(row.chosen_options, respondent_name)
+def _find_ending(attempt: RecordedAttempt) -> Ending:
+    """Return how an attempt's request has ended, preferably from the audit log."""
+    if intervention := find_intervention(attempt.entries):
+        return intervention
+    if details := attempt.outcome:
+        delegators = _map_users_to_delegators(attempt)
+        replies = tuple(
+            Reply(voter.name, tuple(voter.options), voter.at, delegators.get(voter.name))
+            for voter in details.voters or ()
+            if voter.options
+        )
+        row = attempt.request.record.row if attempt.request else None
+        defaults = row.chosen_options if row and details.timedout else ()
+        by = next((voter.name for voter in details.voters or () if not voter.options), "")  # A withdrawal
+        return Ending(str(details.outcome), replies, defaults, timedout=bool(details.timedout), by=by)
+    if attempt.request and (row := attempt.request.record.row):
+        ending = read_description(attempt.request).ending
+        if row.responded_at and (ending is None or ending.outcome == "cleared"):
+            # Before Airflow 3.4, a cleared task keeps the row of its previous attempt.
+            replies = (Reply(row.responded_by["name"], row.chosen_options),) if row.responded_by else ()
+            return Ending("answered", replies, row.chosen_options, timedout=not replies)
+        return ending or Ending("unrecorded")
+    return Ending("unreadable" if attempt.filter_entries(entries.Unreadable) else "unrecorded")
 
 
-def _describe_outcome(
-    attempt: RecordedAttempt, details: entries.Outcome, names: users.DisplayNames
-) -> Status:
-    """Credit only the votes that were counted and agree with the outcome."""
-    outcome = str(details.outcome)
-    text = outcome.replace("_", " ").capitalize()
-    kind = next((kind for kind in ("approved", "rejected") if kind in outcome), "closed")
-    if details.timedout:
-        if outcome != "timed_out":
-            text += " on timeout"
-        return Status(kind, text)
-    delegators = _map_users_to_delegators(attempt)
-    voters = [
-        (voter.options, names.format_with_delegator(voter.name, delegators.get(voter.name)))
-        for voter in details.voters or ()
-    ]
-    if kind == "closed" and voters and details.kind != "callback":
-        return build_answer_status(*voters[-1])
-    agreeing_names = [name for options, name in voters if classify_answer(options) == kind]
-    if agreeing_names:
-        text += f" by {join_with_and(agreeing_names)}"
-    return Status(kind, text)
+def _describe_status(ending: Ending, names: DisplayNames) -> Status:
+    """Use the label, unless only the whole sentence says why a task has recorded no outcome."""
+    status = describe_ending(ending, names.format_name)
+    return status if ending.outcome in _EXPLAINED_OUTCOMES else status._replace(text=status.label)
 
 
 def _map_users_to_delegators(attempt: RecordedAttempt) -> dict[str, str | None]:
@@ -170,12 +172,12 @@ def _map_users_to_delegators(attempt: RecordedAttempt) -> dict[str, str | None]:
     return delegators
 
 
-def _iter_notes(attempt: RecordedAttempt, names: users.DisplayNames) -> Iterator[str]:
+def _iter_notes(attempt: RecordedAttempt, status: Status, names: DisplayNames) -> Iterator[str]:
     """Yield the answers, reassignments and unreadable entries that the status line does not mention."""
     answers = attempt.filter_entries(entries.Answer)
     uncounted_ids = _find_uncounted_answers(attempt)
     is_timed_out = attempt.outcome is not None and attempt.outcome.timedout
-    is_decided = _describe_status(attempt, names).kind != "closed" and not is_timed_out
+    is_decided = status.kind != "closed" and not is_timed_out
     options = {tuple(entry.details.chosen_options or ()) for entry in answers}
     if answers and (uncounted_ids or len(options) > 1 or not is_decided):
         descriptions = []

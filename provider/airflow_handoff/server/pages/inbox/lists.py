@@ -19,16 +19,8 @@ from starlette.responses import RedirectResponse
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._airflow.permissions import filter_permitted_dags
 from airflow_handoff._store.inbox import Order, RequestFilters
-from airflow_handoff._text import format_count_with_noun, shorten_text
-from airflow_handoff.hitl.fields import Formats, resolve_field_type
-from airflow_handoff.hitl.presentation.markdown import render_preview
-from airflow_handoff.hitl.presentation.result import (
-    describe_row_counts,
-    get_correction_field_names,
-    get_description,
-    render_result,
-)
-from airflow_handoff.hitl.tables import authors
+from airflow_handoff.hitl.fields import Formats
+from airflow_handoff.hitl.presentation.description import Description
 from airflow_handoff.server.caller import Client, User
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Obstacle
@@ -40,25 +32,23 @@ from airflow_handoff.server.pages.html import (
     render_page,
     render_template,
 )
-from airflow_handoff.server.pages.inbox import batch
+from airflow_handoff.server.pages.inbox import batch, previews
 from airflow_handoff.server.pages.inbox.columns import choose_columns
 from airflow_handoff.server.pages.inbox.history import iter_history_rows as history_rows
 from airflow_handoff.server.pages.localization import parse_date_range, read_browser_formats
 from airflow_handoff.server.pages.request.retry import Retry
-from airflow_handoff.server.pages.status import (
-    build_outcome_status,
-    describe_task_result,
-    read_requester_names,
-    read_status,
-)
+from airflow_handoff.server.pages.task_facts import describe_task_result, read_requester_names
 from airflow_handoff.server.services.answers.validation import find_restriction
-from airflow_handoff.server.services.audit import history, masking
+from airflow_handoff.server.services.audit import history
+from airflow_handoff.server.services.descriptions import read_descriptions
 from airflow_handoff.server.services.lists import inbox
-from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
+from airflow_handoff.server.services.lists.runs import read_outcomes
 from airflow_handoff.server.services.obstacles import find_obstacles
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users.access import Viewer
 from airflow_handoff.server.services.users.availability import Availability
+from airflow_handoff.server.services.users.display_names import DisplayNames
+from airflow_handoff.server.services.users.identity import to_respondent
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
@@ -224,7 +214,8 @@ def is_reviewing_list(request: Request) -> bool:
 
 def _parse_list_query(query: QueryParams, **overrides: Any) -> ListQuery:
     """Parse the query string of a list, ignoring invalid values."""
-    values: dict[str, Any] = {"order": "newest"} if overrides else {}
+    has_closed_requests = bool(overrides) or query.get("view") == "asked"
+    values: dict[str, Any] = {"order": "newest"} if has_closed_requests else {}
     for name, raw in query.items():
         value = raw.replace("\0", "").strip()[:1000]
         if (
@@ -253,10 +244,11 @@ def _render_list(request: Request, user: BaseUser, query: ListQuery, **content: 
     else:
         page = _load_request_page(user, query)
         obstacles = _find_page_obstacles(page)
-        content["list_version"] = _hash_request_page(page, obstacles)
+        descriptions = read_descriptions(page.requests)
+        content["list_version"] = _hash_request_page(page, descriptions, obstacles)
         if request.headers.get(_VERSION_HEADER) == content["list_version"]:
             return Response(status_code=204)
-        content |= _build_inbox_content(request, user, query, page, obstacles)
+        content |= _build_inbox_content(request, user, query, page, descriptions, obstacles)
     status = 400 if content.get("invalid") else 200
     return render_page(
         request,
@@ -280,7 +272,7 @@ def _build_history_content(request: Request, user: BaseUser, query: ListQuery) -
         return {"rows": [], "total": 0, "invalid": True, "notice": {"kind": "bad", "title": error.detail}}
     page = history.list_closed_requests(user, filters, query.order, query.per_page, query.offset)
     return {
-        "rows": list(history_rows(request, page.attempts, users.DisplayNames(user))),
+        "rows": list(history_rows(request, page.attempts, DisplayNames(user))),
         "total": page.total,
         "capped": page.is_capped,
         "is_auditor": apiserver.may_access(user, "GET", "AUDIT_LOG", None),
@@ -296,18 +288,22 @@ def _find_page_obstacles(page: inbox.RequestPage) -> list[list[Obstacle]]:
     return [find_obstacles(request, availability) for request in page.requests]
 
 
-def _hash_request_page(page: inbox.RequestPage, obstacles: Sequence[Sequence[Obstacle]]) -> str:
+def _hash_request_page(
+    page: inbox.RequestPage, descriptions: Sequence[Description], obstacles: Sequence[Sequence[Obstacle]]
+) -> str:
     """Return a value that changes with the listed requests, their questions and their statuses."""
-    now = datetime.now(timezone.utc)
     versions = [
         (
             request.record.ti_id,
-            request.digest,
-            request.status.name,
-            request.state and len(request.state.votes),
-            [user.name for user in request.list_awaited_users(now)],
+            request.copy_with_vote_counted().digest,
+            description.describe_status().text,
+            sorted(description.list_user_names()),
+            len(description.replies),
+            len(description.turned_away),
+            description.table is not None,
+            description.ending and request.record.state,
         )
-        for request in map(StoredRequest.copy_with_vote_counted, page.requests)
+        for request, description in zip(page.requests, descriptions, strict=True)
     ]
     return hashlib.sha256(ascii((page.total, versions, obstacles)).encode()).hexdigest()[:16]
 
@@ -317,6 +313,7 @@ def _build_inbox_content(
     user: BaseUser,
     query: ListQuery,
     page: inbox.RequestPage,
+    descriptions: Sequence[Description],
     obstacles: Sequence[Sequence[Obstacle]],
 ) -> dict[str, Any]:
     first_position = query.offset + 1
@@ -329,16 +326,21 @@ def _build_inbox_content(
     viewer.assume_permission(
         filter_permitted_dags(user, dag_ids, inbox.READ_PERMISSION, inbox.ANSWER_PERMISSION)
     )
-    names = users.DisplayNames(user)
+    names = DisplayNames(user)
     requesters = read_requester_names(page.requests)
+    names.load_names(set(requesters).union(*(description.list_user_names() for description in descriptions)))
     for index, stored_request in enumerate(page.requests):
-        row = _build_row(stored_request.copy_with_vote_counted(), formats, obstacles[index], names)
+        description = descriptions[index]
+        row = _build_row(
+            stored_request.copy_with_vote_counted(), description, formats, obstacles[index], names
+        )
         row |= {"url": build_page_url(request, stored_request.record), "requester": names[requesters[index]]}
         if is_selectable:
-            row |= _build_selection_fields(stored_request, viewer, formats)
+            row |= _build_selection_fields(stored_request, description, viewer, formats)
             row["url"] += f"&{query.encode_position(first_position + index)}"
-        elif row["status"].kind != "pending":
-            row |= _build_answer_fields(stored_request, outcomes.get(stored_request.record.ti_id), names)
+        elif stored_request.record.row and stored_request.record.row.responded_at and description.ending:
+            outcome = outcomes.get(stored_request.record.ti_id)
+            row["result"] = describe_task_result(stored_request, outcome, description.ending)
         rows.append(row)
     option_counts = Counter(
         option for stored_request in page.requests for option in stored_request.question.options
@@ -352,9 +354,13 @@ def _get_batch_audience(user: BaseUser) -> str:
 
 
 def _build_row(
-    request: StoredRequest, formats: Formats, obstacles: Sequence[Obstacle], names: users.DisplayNames
+    request: StoredRequest,
+    description: Description,
+    formats: Formats,
+    obstacles: Sequence[Obstacle],
+    names: DisplayNames,
 ) -> dict[str, Any]:
-    status = read_status(request, names)
+    status = description.describe_status(names.format_name)
     state = request.state
     warnings = [obstacle.title for obstacle in obstacles]
     row = {
@@ -367,7 +373,8 @@ def _build_row(
         "task_key": request.task_key,
         "key": request.record.ti_id,
         "partition_key": request.record.partition_key,
-        "asked_at": (state and state.asked_at) or (request.record.row and request.record.row.created_at),
+        "asked_at": description.asked_at,
+        "table": previews.describe_table(description.table, formats),
         "status": status,
     }
     if status.kind != "pending":
@@ -375,66 +382,25 @@ def _build_row(
     if state and state.undelivered and state.undelivered.nobody:
         warnings.append("No one was notified")
     return row | {
-        "preview": _build_preview(request, formats),
+        "turned_away": description.describe_turned_away(names.format_name),
+        "preview": previews.build_preview(request, formats),
         "deadline": request.deadline,
         "urgent": request.deadline is not None
         and request.deadline - datetime.now(timezone.utc) < _URGENCY_WINDOW,
     }
 
 
-def _build_preview(request: StoredRequest, formats: Formats) -> str:
-    question = request.question
-    state = request.state
-    result = request.state.result if request.state else None
-    # After a correction, a body still has the original values.
-    is_outdated = state is not None and result is None and authors.describe_corrections(state)
-    parts = []
-    if state is not None and state.files:
-        if state.table:
-            parts.append(describe_row_counts(state.table, formats))
-        if state.attachments:
-            parts.append(format_count_with_noun(len(state.attachments), "attachment"))
-        text = f"{get_description(state)}\n\n"
-        if result:
-            text += render_result(result, formats)
-    else:
-        text = request.render_body_and_result(formats)
-    if not is_outdated:
-        parts.append(render_preview(text[: batch.MAX_SOURCE_CHARS]))
-    result_fields = get_correction_field_names(state) if state and result and not result.is_outdated else ()
-    mask_secrets = masking.build_form_masker(question.form, result)
-    for name, field in question.form.items():
-        if name not in result_fields and isinstance(field.value, str | int | float) and field.value != "":
-            kind = resolve_field_type(field)
-            value = mask_secrets({name: field.value})[name]
-            parts.append(f"{kind.format_label(name)}: {kind.format_for_display(value, formats)}")
-    return shorten_text(" · ".join(filter(None, parts)), batch.MAX_BODY_CHARS)
-
-
-def _build_selection_fields(request: StoredRequest, viewer: Viewer, formats: Formats) -> dict[str, Any]:
+def _build_selection_fields(
+    request: StoredRequest, description: Description, viewer: Viewer, formats: Formats
+) -> dict[str, Any]:
     restriction = find_restriction(request, viewer)
-    reason = batch.explain_why_not_batchable(request)
+    reason = description.find_review_reason(to_respondent(viewer.user))
     is_denied = set(restriction.options) >= set(request.question.options)
     return {
         "selection": batch.encode_selection(request),
         "needs_review": reason,
         "body": "" if reason else render_markdown(request.render_body_and_result(formats)),
         "denied": restriction.reason if is_denied else "",
-    }
-
-
-def _build_answer_fields(
-    request: StoredRequest, outcome: Outcome | None, names: users.DisplayNames
-) -> dict[str, Any]:
-    row = request.record.row
-    if row is None or row.responded_at is None:
-        return {}
-    return {
-        "subject": row.subject,
-        "status": build_outcome_status(outcome, read_status(request, names), names),
-        "answered_at": row.responded_at,
-        "deadline": None,
-        "result": describe_task_result(request, outcome),
     }
 
 

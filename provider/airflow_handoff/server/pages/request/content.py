@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
@@ -14,17 +13,15 @@ from airflow_handoff.hitl.fields.containers import ListType, Record
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.presentation import result
 from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
+from airflow_handoff.hitl.presentation.status import Status
 from airflow_handoff.hitl.question import APPROVE, COMMENT, FormField, to_field_name
 from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.server.pages.html import render_markdown
 from airflow_handoff.server.pages.request.controls import Form, TableControl
-from airflow_handoff.server.pages.status import Status
 from airflow_handoff.server.services.audit import masking, reading, snapshots
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 
-#: The vote count that a task appends to the HITL row's body. It is outdated once the request has closed.
-_VOTE_COUNT = re.compile(r"(\A|\n\n)\*\*\d+ \w+ \d+\\?: .*\.\*\*\Z")
 #: The HITL row of a closed request has a body and a result.
 _MAX_ROW_CHARS = 3 * MAX_CHARS
 
@@ -144,7 +141,7 @@ def _build_body_content(request: StoredRequest, row_body: str | None, *, is_pend
     limit = MAX_CHARS if is_pending else _MAX_ROW_CHARS
     is_truncated = len(body) > limit
     if state is None and not is_pending:
-        body = _VOTE_COUNT.sub("", body)
+        body = result.upgrade_row_body(body)
     return {"body": render_markdown(body, limit), "truncated": is_truncated}
 
 

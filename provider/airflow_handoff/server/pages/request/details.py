@@ -1,31 +1,24 @@
-"""Who can answer a pending request, now and after each escalation step."""
+"""The round of a pending request, and who can answer it after each escalation step."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from datetime import datetime, timezone
 
-from airflow_handoff._text import capitalize_first
 from airflow_handoff.hitl.approvers import compute_escalation_level, join_with_and
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.temporal import format_datetime
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.votes import compute_progress
-from airflow_handoff.server.pages.users import DisplayNames
 from airflow_handoff.server.services.request import StoredRequest
+from airflow_handoff.server.services.users.display_names import DisplayNames
 
 
 def iter_details(request: StoredRequest, names: DisplayNames, formats: Formats) -> Iterator[tuple[str, str]]:
     """Yield the label and the text of each detail."""
     state = request.state
     now = datetime.now(timezone.utc)
-    assignee_names = ", ".join(names[user.name] for user in request.list_current_assignees(now))
-    yield "Assignees", assignee_names or "Any user with permission on the Dag"
     if state is None or state.policy is None:
         return
-    votes = compute_progress(state, now)
-    if state.policy.groups and votes and votes.missing:
-        yield "Approvals needed", capitalize_first(join_with_and(votes.missing))
     if sentences := list(_describe_escalation(state, now, names, formats)):
         yield "Escalation", " ".join(sentences)
     if state.round > 1:
@@ -39,8 +32,6 @@ def _describe_escalation(
     if rules is None or state.asked_at is None:
         return
     level = compute_escalation_level(state, now)
-    if level:
-        yield f"Step {level} of {len(rules.levels)} has been reached."
     for step in rules.levels[level:]:
         due_at = rules.due(state.asked_at, step.after)
         time = format_datetime(due_at.replace(second=0, microsecond=0), formats)

@@ -9,7 +9,6 @@ from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.drafts.form_input import FormInput
 from airflow_handoff.server.pages.localization import read_submitted_formats
 from airflow_handoff.server.pages.request import content
-from airflow_handoff.server.pages.status import read_status
 from airflow_handoff.server.pages.table import download, index
 from airflow_handoff.server.pages.table.selection import RowSelection
 from airflow_handoff.server.services import request_files
@@ -46,7 +45,7 @@ def _load_displayed_rows(
     request: StoredRequest, files: content.RequestFiles, form_data: forms.FormData
 ) -> tuple[index.PatchedRows, set[str]]:
     """Return the rows as the page shows them, and the keys of those with unsent changes."""
-    if files.table and read_status(request).kind == "pending":
+    if files.table and request.is_open:
         user_input = FormInput.from_form_data(request, form_data)
         if user_input.table:
             return index.PatchedRows(user_input.table, user_input.draft_result.patch), user_input.draft.keys

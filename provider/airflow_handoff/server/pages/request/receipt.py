@@ -9,12 +9,14 @@ from airflow_handoff._store import records
 from airflow_handoff._text import shorten_text
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.numbers import format_count, format_row_count
+from airflow_handoff.hitl.presentation.status import Status, classify_answer, describe_choice
 from airflow_handoff.hitl.question import APPROVE, REJECT, Respondent
 from airflow_handoff.hitl.tables.review import Patch, Review
-from airflow_handoff.server.pages.status import Status, classify_answer, describe_choice, read_status
 from airflow_handoff.server.pages.table import index, sums
 from airflow_handoff.server.services.answers.validation import Submission
+from airflow_handoff.server.services.descriptions import read_description
 from airflow_handoff.server.services.request import StoredRequest
+from airflow_handoff.server.services.users.display_names import DisplayNames
 from airflow_handoff.server.services.users.identity import to_respondent
 
 if TYPE_CHECKING:
@@ -65,8 +67,8 @@ def describe_released_rows(review: Review, patch: Patch, formats: Formats) -> st
 
 def describe_next_approvers(request: StoredRequest) -> str:
     """Return who must answer once the latest vote has counted, or an empty string if no one must."""
-    status = read_status(request.copy_with_vote_counted())
-    return f"{status.text}." if status.kind == "pending" else ""
+    status = read_description(request).describe_status(DisplayNames().format_name)
+    return f"{status.text.removesuffix('.')}." if status.kind == "pending" else ""
 
 
 def _describe_action(request: StoredRequest, options: Sequence[str]) -> str:
@@ -105,7 +107,7 @@ def confirm_answer(request: StoredRequest, answer: Submission, formats: Formats)
         if has_answered(current_request, answer.user) and (
             waiting := describe_next_approvers(current_request)
         ):
-            return f"{sentence}; {waiting[0].lower()}{waiting[1:]}"
+            return f"{sentence}. {waiting}"
     return f"{sentence}."
 
 

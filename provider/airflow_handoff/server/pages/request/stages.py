@@ -16,16 +16,17 @@ from airflow_handoff._text import format_count_with_noun
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.guards.graph import UnreadableDag
 from airflow_handoff.hitl.presentation.result import ENGLISH
+from airflow_handoff.hitl.presentation.status import Reply, Status
 from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.pages.html import build_page_query
 from airflow_handoff.server.pages.request import answer_values, timeline
-from airflow_handoff.server.pages.status import Status, read_final_status, read_status
-from airflow_handoff.server.pages.users import DisplayNames
 from airflow_handoff.server.services.audit import reading
+from airflow_handoff.server.services.descriptions import read_description
 from airflow_handoff.server.services.lists import approval_keys
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.tasks import starts
+from airflow_handoff.server.services.users.display_names import DisplayNames
 from airflow_handoff.server.services.users.identity import find_account, resolve_account
 
 if TYPE_CHECKING:
@@ -36,6 +37,8 @@ if TYPE_CHECKING:
 MAX_STAGES = 5
 #: The number of corrections per stage that an email lists.
 _MAX_CHANGES = 10
+#: The statuses of the requests that have passed on their form values.
+_KINDS_WITH_VALUES = ("answered", "approved")
 
 
 class Stage(NamedTuple):
@@ -75,6 +78,12 @@ class Stages(NamedTuple):
     needs_login: bool = False
 
 
+class _EarlierRequests(NamedTuple):
+    readable: Sequence[StoredRequest] = ()
+    total: int = 0
+    needs_login: bool = False
+
+
 def read_earlier_stages(
     request: StoredRequest, user: BaseUser | SignedUser, formats: Formats, asked_at: datetime | None = None
 ) -> Stages:
@@ -84,14 +93,34 @@ def read_earlier_stages(
 
     :param asked_at: When it is asked, if it has no row yet.
     """
-    record = request.record
+    earlier = _find_earlier_requests(request.record, user, asked_at)
+    names = DisplayNames(user)
+    shown = [_build_stage(earlier_request, formats, names) for earlier_request in earlier.readable]
+    return Stages(shown, earlier.total, earlier.needs_login)
+
+
+def has_earlier_values(request: StoredRequest, user: BaseUser) -> bool:
+    """Return whether the request's page shows this user form values from earlier in the run."""
+    for earlier_request in _find_earlier_requests(request.record, user, asked_at=None).readable:
+        row = earlier_request.record.row
+        form = earlier_request.question.form
+        if not (row and answer_values.describe_values(form, row.params_input, (), ENGLISH)):
+            continue
+        if read_description(earlier_request).describe_status().kind in _KINDS_WITH_VALUES:
+            return True
+    return False
+
+
+def _find_earlier_requests(
+    record: RequestRecord, user: BaseUser | SignedUser, asked_at: datetime | None
+) -> _EarlierRequests:
     if asked_at is None and record.row:
         asked_at = record.row.created_at
     if asked_at is None:
-        return Stages()
+        return _EarlierRequests()
     finished = stages.read_finished_requests(record, asked_at)
     if not finished:
-        return Stages()
+        return _EarlierRequests()
     matching_indexes = _match_map_indexes(record) if record.map_index >= 0 else {}
     finished = [
         stage
@@ -100,7 +129,7 @@ def read_earlier_stages(
     ]
     account = resolve_account(user)
     if account is None or not apiserver.may_access(account, "GET", "HITL_DETAIL", record.dag_id):
-        return Stages(total=len(finished), needs_login=True)
+        return _EarlierRequests(total=len(finished), needs_login=True)
     # An instance that cannot be matched may be about another item, so it is only counted.
     ti_ids = [
         ti_id
@@ -110,10 +139,7 @@ def read_earlier_stages(
     earlier_requests = map(
         StoredRequest.from_record_ignoring_errors, inbox.load_records(ti_ids[-MAX_STAGES:]).values()
     )
-    names = DisplayNames(user)
-    return Stages(
-        [_build_stage(earlier_request, formats, names) for earlier_request in earlier_requests], len(finished)
-    )
+    return _EarlierRequests(list(earlier_requests), len(finished))
 
 
 def describe_earlier_answers(task_key: TaskKey, user: BaseUser) -> dict[str, Any]:
@@ -206,14 +232,14 @@ def _match_map_indexes(record: RequestRecord) -> dict[str, int]:
 
 def _build_stage(request: StoredRequest, formats: Formats, names: DisplayNames) -> Stage:
     query = build_page_query(request.record)
-    status = read_final_status(request, read_status(request, names), names)
+    status = read_description(request).describe_status(names.format_name)
     answers, _ = timeline.build_answer_timeline(request, formats)
     row = request.record.row
     answered_at = row.responded_at if row else None
     choice = status.text
     values = []
     respondent = ""
-    if row and status.kind in ("answered", "approved"):
+    if row and status.kind in _KINDS_WITH_VALUES:
         corrected_labels = {change.label for entry in answers for change in entry.changes}
         values = answer_values.describe_values(
             request.question.form, row.params_input, corrected_labels, formats
@@ -232,4 +258,5 @@ def _name_respondent(row: RequestRow, answers: Sequence[timeline.TimelineEntry],
     if row.responded_by is None:
         return "on timeout"
     delegators = [name for entry in answers[-1:] for _, name in entry.other_users]
-    return names.format_with_delegator(row.responded_by["name"], delegators[0] if delegators else None)
+    reply = Reply(row.responded_by["name"], row.chosen_options, on_behalf_of=next(iter(delegators), None))
+    return reply.format_user(names.format_name)

@@ -13,17 +13,22 @@ from pydantic import AwareDatetime, TypeAdapter, ValidationError
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries as kinds
 from airflow_handoff._schema.keys import Event
-from airflow_handoff._store import attempts, audit_log
+from airflow_handoff._store import attempts, audit_log, records
 from airflow_handoff._store.audit_log import AnyLogEntry, LogEntry
+from airflow_handoff._store.records import TaskKey
 from airflow_handoff._store.tickets import WITHDRAWAL_KEY
 from airflow_handoff.hitl import PATCH_FIELDS
+from airflow_handoff.hitl.approvers import compute_escalation_level, list_escalation_times
 from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.presentation import channels
+from airflow_handoff.hitl.presentation.result import ENGLISH
+from airflow_handoff.hitl.presentation.status import describe_choice
 from airflow_handoff.hitl.question import REJECT, Vote, extract_comment
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables.review import Patch
-from airflow_handoff.server.pages.status import describe_choice, read_requester_name
+from airflow_handoff.server.models import TimelineEvent
 from airflow_handoff.server.pages.table.index import load_table
+from airflow_handoff.server.pages.task_facts import read_requester_name
 from airflow_handoff.server.services.audit import corrected_cells, effects, masking, reading, snapshots
 from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
@@ -37,6 +42,7 @@ _CLOCK_SLACK = timedelta(seconds=1)
 _NOTICEABLE_DELAY = timedelta(seconds=10)
 #: More reminders than this share one entry.
 _MAX_SEPARATE_REMINDERS = 3
+_MAX_LISTED_CHANGES = 10
 _TIMES = TypeAdapter(list[AwareDatetime])
 #: Describes the old and new value of each form field.
 ChangeDescriber = Callable[[Mapping[str, Any]], Sequence[display.Change]]
@@ -110,6 +116,27 @@ def build_timeline(
     ], withheld_message
 
 
+def describe_timeline(task_key: TaskKey, user: BaseUser) -> list[TimelineEvent]:
+    """Return the events of a request for the REST API. Blocks on the database."""
+    record = records.read_request(*task_key)
+    if record is None:
+        return []
+    request = StoredRequest.from_record_ignoring_errors(record).copy_with_vote_counted()
+    entries, _ = build_timeline(request, ENGLISH, user)
+    return [
+        TimelineEvent(
+            at=entry.at,
+            user=entry.user,
+            action=entry.describe_action({name: name for _, name in entry.other_users}),
+            comment=entry.comment,
+            changes=list(map(str, entry.changes[:_MAX_LISTED_CHANGES])),
+            change_count=len(entry.changes),
+            notes=list(entry.notes),
+        )
+        for entry in entries
+    ]
+
+
 def build_answer_timeline(
     request: StoredRequest, formats: Formats, user: BaseUser | None = None, *, is_complete: bool = False
 ) -> tuple[list[TimelineEntry], str | None]:
@@ -136,6 +163,8 @@ def build_answer_timeline(
     entries = list(_iter_other_events(log_entries, user))
     if is_complete:
         entries += _list_reminders(request, outcome)
+        entries += _list_escalations(request, outcome)
+        entries += _list_task_endings(request, log_entries)
         entries += _list_unsaved_answers(all_entries, annotator.current_attempt_ids)
     withheld_message = None
     for log_entry in audit_log.filter_by_kind(log_entries, kinds.Answer):
@@ -168,6 +197,35 @@ def _list_reminders(request: StoredRequest, outcome: Outcome) -> list[TimelineEn
             TimelineEntry(times[-1], "The task", f"sent {len(times)} reminders", earlier_times=times[:-1])
         ]
     return [TimelineEntry(sent_at, "The task", "sent a reminder") for sent_at in times]
+
+
+def _list_escalations(request: StoredRequest, outcome: Outcome) -> list[TimelineEntry]:
+    state = request.state
+    if state is None:
+        try:
+            times = _TIMES.validate_python(outcome.get("escalated_at", ()))
+        except ValidationError:
+            return []
+    elif request.is_pending:
+        times = list_escalation_times(state, compute_escalation_level(state, datetime.now(timezone.utc)))
+    else:
+        times = list_escalation_times(state, state.level)
+    return [TimelineEntry(due_at, "The request", "was escalated") for due_at in times]
+
+
+def _list_task_endings(request: StoredRequest, log_entries: Sequence[AnyLogEntry]) -> list[TimelineEntry]:
+    """Return the endings that no user has caused. Airflow's defaults are listed with the answers."""
+    row = request.record.row
+    entries = []
+    for log_entry in audit_log.filter_by_kind(log_entries, kinds.Outcome):
+        details = log_entry.details
+        if details.ti_id != request.record.ti_id:
+            continue
+        if details.timedout and not (row and row.responded_at):
+            entries.append(TimelineEntry(log_entry.logged_at, "The request", "timed out"))
+        elif details.outcome == "superseded":
+            entries.append(TimelineEntry(log_entry.logged_at, "The request", "was superseded by a newer run"))
+    return entries[-1:]
 
 
 def _list_unsaved_answers(log_entries: Sequence[AnyLogEntry], attempt_ids: set[str]) -> list[TimelineEntry]:

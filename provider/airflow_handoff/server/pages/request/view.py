@@ -19,7 +19,9 @@ from airflow_handoff.hitl.comments import choose_comment_box
 from airflow_handoff.hitl.delivery import links
 from airflow_handoff.hitl.fields import CANONICAL, Formats, display, rendering
 from airflow_handoff.hitl.presentation import deadlines
+from airflow_handoff.hitl.presentation.description import Description
 from airflow_handoff.hitl.presentation.next_steps import Part, describe_forecasts
+from airflow_handoff.hitl.presentation.status import Status
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.hitl.verdict import Counted
 from airflow_handoff.server.errors import ApiError
@@ -41,20 +43,15 @@ from airflow_handoff.server.pages.request import (
     timeline,
 )
 from airflow_handoff.server.pages.request.retry import Retry
-from airflow_handoff.server.pages.status import (
-    Status,
-    describe_task_result,
-    read_final_status,
-    read_requester_name,
-    read_status,
-)
 from airflow_handoff.server.pages.table import actions, corrections, index, summary
 from airflow_handoff.server.pages.table.grid import Grid
+from airflow_handoff.server.pages.task_facts import describe_task_result, read_requester_name
 from airflow_handoff.server.services.answers import withdrawal
 from airflow_handoff.server.services.answers.answer import AnswerService, NotSavedYet
 from airflow_handoff.server.services.answers.validation import find_restriction
 from airflow_handoff.server.services.audit import reading
-from airflow_handoff.server.services.lists.runs import read_outcomes
+from airflow_handoff.server.services.descriptions import read_description
+from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
 from airflow_handoff.server.services.obstacles import find_obstacles
 from airflow_handoff.server.services.outlook import Outlook
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
@@ -62,6 +59,7 @@ from airflow_handoff.server.services.tasks import superseding
 from airflow_handoff.server.services.users import reassignments
 from airflow_handoff.server.services.users.access import Viewer
 from airflow_handoff.server.services.users.availability import Availability
+from airflow_handoff.server.services.users.display_names import DisplayNames
 from airflow_handoff.server.services.users.identity import SignedUser, to_respondent
 
 if TYPE_CHECKING:
@@ -94,13 +92,17 @@ def build_page(
     page["obstacles"] = find_obstacles(request, Availability(), outlook)
     page["refuses_answers"] = request.is_paused and not request.accepts_answer
     is_counting = receipt.has_latest_answer(request, user)
+    description = read_description(request)
     request = _apply_visible_vote(request, user)
     logged_in_user = None if isinstance(user, SignedUser) else user
-    names = users.DisplayNames(logged_in_user)
+    names = DisplayNames(logged_in_user)
     page["names"] = names
     row = request.record.row
-    status = read_status(request, names)
-    page |= {"request": request, "requester": names[read_requester_name(request)], "status": status}
+    requester_name = read_requester_name(request)
+    names.load_names({requester_name, *description.list_user_names()})
+    status = _choose_status(request, description, names)
+    page |= {"request": request, "requester": names[requester_name], "status": status}
+    page["description"] = description
     page["timeline"], page["withheld"] = timeline.build_timeline(request, formats, logged_in_user)
     page["stages"] = stages.read_earlier_stages(request, user, formats)
     page |= _build_error_feedback(page, user, form_data, error, keeps_input=status.kind == "pending")
@@ -112,6 +114,8 @@ def build_page(
     page |= content.build_content(request, status, formats, has_table=files.table is not None)
     page["attachments"] = list(attachments.iter_previews(request.record, files.attachments))
     if status.kind == "pending":
+        page["checklist"] = description.list_checklist_items(names.format_name)
+        page["turned_away"] = description.describe_turned_away(names.format_name)
         page["details"] = list(details.iter_details(request, names, formats))
         page |= _build_pending_content(request, user, allowed_options)
         page |= _build_input_content(page, user, formats, form_data, error)
@@ -120,7 +124,7 @@ def build_page(
         can_continue = not (page["read_only"] or request.is_dag_paused)
         page["next_steps"] = _describe_next_steps(request, outlook) if can_continue else []
     else:
-        page |= _build_closed_status(request, status, names)
+        page |= _build_closed_content(request, status)
         page |= _build_answered_table(page, files, formats, form_data or forms.FormData())
     grid: Grid | None = page.get("grid")
     if grid is not None:
@@ -134,10 +138,12 @@ def build_page(
 
 def _describe_next_steps(request: StoredRequest, outlook: Outlook) -> list[Part]:
     """Return what each option does, or nothing if that cannot be known."""
-    forecasts, unaffected, _ = outlook.prediction
+    forecasts, unaffected, _, survivors = outlook.prediction
     if request.state is None or not forecasts:
         return []
-    return describe_forecasts(request.state, forecasts, unaffected, shows_names=outlook.may_read("TASK"))
+    return describe_forecasts(
+        request.state, forecasts, unaffected, survivors, shows_names=outlook.may_read("TASK")
+    )
 
 
 def _build_answered_table(
@@ -167,13 +173,14 @@ def build_outcome_page(
     **page: Any,
 ) -> dict[str, Any]:
     """Like :func:`build_page`, but with only the status, for a link that has ended."""
+    description = read_description(request)
     request = _apply_visible_vote(request, user)
-    names = users.DisplayNames()
-    status = read_status(request, names)
+    names = DisplayNames()
+    status = _choose_status(request, description, names)
     page |= {"request": request, "names": names, "status": status}
     page |= _build_error_feedback(page, user, form_data, error, keeps_input=False)
     if status.kind != "pending":
-        return page | _build_closed_status(request, status, names)
+        return page | _build_closed_content(request, status)
     comment = form_data.get("comment", "") if form_data else ""
     return page | {"comment": comment, "comment_need": _describe_comment_rule(request)}
 
@@ -212,25 +219,29 @@ def _build_error_feedback(
     }
 
 
-def _build_closed_status(request: StoredRequest, status: Status, names: users.DisplayNames) -> dict[str, Any]:
-    """Return the status of a request that is not pending, and whether to watch one that may open again."""
+def _choose_status(request: StoredRequest, description: Description, names: DisplayNames) -> Status:
+    """Return the status, unless the task may still refuse the values of the last answer."""
     row = request.record.row
     is_answered = request.status is RequestStatus.ANSWERED
     if row and row.responded_by and is_answered and receipt.needs_validation(request, row.chosen_options):
-        checking = Status(
-            "checking", f"Answered by {names[str(row.responded_by.get('name'))]}, and being validated"
-        )
-        return {"status": checking, "refresh": True}
+        text = f"Answered by {names[str(row.responded_by.get('name'))]}, and being validated"
+        return Status("checking", text, text)
+    return description.describe_status(names.format_name)
+
+
+def _build_closed_content(request: StoredRequest, status: Status) -> dict[str, Any]:
+    """Return whether to watch a request that may open again, or else the drafts that are obsolete."""
+    if status.kind == "checking":
+        return {"refresh": True}
     is_final = request.status in (RequestStatus.ANSWERED, RequestStatus.OVER)
-    obsolete = browser_storage.build_key_prefix(request.record) if is_final else ""
-    return {"status": read_final_status(request, status, names), "obsolete_drafts": obsolete}
+    return {"obsolete_drafts": browser_storage.build_key_prefix(request.record) if is_final else ""}
 
 
 def _build_error_notice(
     request: StoredRequest,
     error: ApiError,
     form_data: forms.FormData | None,
-    names: users.DisplayNames,
+    names: DisplayNames,
     *,
     keeps_input: bool,
 ) -> dict[str, Any]:
@@ -497,7 +508,7 @@ def build_account_content(page: dict[str, Any], user: BaseUser) -> dict[str, Any
     recorded_outcome = None
     if page["status"].kind != "pending":
         recorded_outcome = read_outcomes([request]).get(record.ti_id)
-    account_content = {"result": describe_task_result(request, recorded_outcome)}
+    account_content = {"result": _describe_further_result(page, recorded_outcome)}
     if not apiserver.may_access(user, "GET", "RUN", record.dag_id):
         return account_content
     task_path = links.build_task_path(*record.task_key[:4])
@@ -520,3 +531,9 @@ def build_account_content(page: dict[str, Any], user: BaseUser) -> dict[str, Any
         "reassignable": [*own_assignments, *other_assignments],
         "users": users.list_reassignment_candidates(request) if own_assignments or other_assignments else (),
     }
+
+
+def _describe_further_result(page: dict[str, Any], outcome: Outcome | None) -> str:
+    """Describe what the task did after the answer, unless the status says that already."""
+    result = describe_task_result(page["request"], outcome, page["description"].ending)
+    return "" if result in page["status"].text.lower() else result

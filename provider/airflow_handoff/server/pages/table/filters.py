@@ -14,7 +14,7 @@ from airflow_handoff.hitl.fields import CANONICAL, Formats, InvalidInput
 from airflow_handoff.hitl.fields.base import Choice, dump_sorted_json, to_text
 from airflow_handoff.hitl.fields.numbers import DecimalNumber, format_number
 from airflow_handoff.hitl.fields.temporal import Date
-from airflow_handoff.hitl.presentation.text import reveal_invisible, truncate_at_word
+from airflow_handoff.hitl.presentation.text import fold_text, reveal_invisible, truncate_at_word
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.table import values
 from airflow_handoff.server.pages.table.index import ColumnContent, PatchedRows, TableIndex
@@ -203,7 +203,7 @@ def _format_plain_text(value: object) -> str:
 
 
 def _normalize_for_search(value: object) -> str:
-    return values.fold_text(_format_plain_text(value))
+    return fold_text(_format_plain_text(value))
 
 
 def _normalize_for_equality(value: object) -> str:

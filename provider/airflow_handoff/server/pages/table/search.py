@@ -11,6 +11,7 @@ from babel.dates import get_date_format, get_month_names, tokenize_pattern
 
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.base import to_text
+from airflow_handoff.hitl.presentation.text import fold_text
 from airflow_handoff.hitl.tables.review import Row, format_row_key
 from airflow_handoff.server.pages.table import values
 from airflow_handoff.server.pages.table.index import PatchedRows
@@ -22,7 +23,7 @@ _PATTERNS_WITHOUT_YEAR = ("d MMM", "MMM d")
 
 def find_matches(rows: PatchedRows, positions: Sequence[int], query: str, formats: Formats) -> Sequence[int]:
     """Return the rows that match a query, as they are shown or as they are stored."""
-    remaining_query = " ".join(values.fold_text(query).split())
+    remaining_query = " ".join(fold_text(query).split())
     if not remaining_query:
         return positions
     texts = _build_row_texts(rows, formats)
@@ -70,7 +71,7 @@ def _build_row_texts(rows: PatchedRows, formats: Formats) -> list[str]:
     def format_row(row: Row) -> str:
         key = format_row_key([row.get(name) for name in review.table.key_columns])
         cells = [format_cell(name, row[name]) for name in review.columns if row.get(name) is not None]
-        return values.fold_text("\n".join([key, *cells]))
+        return fold_text("\n".join([key, *cells]))
 
     return rows.map_rows(("search", formats), format_row)
 
@@ -86,7 +87,7 @@ def _format_iso_date(match: re.Match[str], locale: str) -> str:
 def _map_month_names(locale: str) -> dict[str, int]:
     """Return the number of each month by its names in English and in the user's language."""
     return {
-        values.fold_text(name).strip("."): number
+        fold_text(name).strip("."): number
         for language in ("en", locale)
         for width in ("abbreviated", "wide")
         for number, name in get_month_names(width, locale=language).items()
@@ -110,7 +111,7 @@ def _translate_date_pattern(pattern: str, locale: str) -> Iterator[str]:
         if kind == "chars":
             # Between two numbers, the separator is required: "1 2 2027" is three words.
             gap = r"\W*" if "MMM" in pattern else r"[^\w\s]+ ?"
-            words = re.findall(r"\w+", values.fold_text(str(token)))
+            words = re.findall(r"\w+", fold_text(str(token)))
             yield r"\W*".join(["", *words, ""]) if words else gap
         elif token[0] == "d":
             yield r"(?P<day>[0-9]{1,2})(?![0-9])"

@@ -7,6 +7,7 @@ import hashlib
 from collections.abc import Collection, Sequence
 
 from airflow_handoff.hitl.fields import Formats
+from airflow_handoff.hitl.presentation.text import fold_text
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.table import search, values
 from airflow_handoff.server.pages.table.filters import ColumnFilter
@@ -85,12 +86,12 @@ class RowSelection:
         return [name for name in text_columns if name in filtered_columns or self._has_searched_word(name)]
 
     def _has_searched_word(self, column: str) -> bool:
-        words = values.fold_text(self.query).split()
+        words = fold_text(self.query).split()
         is_only_key_column = self.rows.review.table.key_columns == (column,)
         if not words or is_only_key_column:
             return False
         cells = {str(self.rows.index.rows[position].get(column) or "") for position in self.matches}
-        text = values.fold_text("\n".join(cells))
+        text = fold_text("\n".join(cells))
         return any(word in text for word in words)
 
     def _sort_positions(self, positions: Sequence[int]) -> Sequence[int]:

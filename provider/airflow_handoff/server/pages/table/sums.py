@@ -8,9 +8,10 @@ from typing import NamedTuple
 
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.numbers import format_number
+from airflow_handoff.hitl.tables import totals
 from airflow_handoff.hitl.tables.amounts import SumPlan, plan_sums
 from airflow_handoff.hitl.tables.review import Row
-from airflow_handoff.hitl.tables.sums import EXACT, AmountColumn, Sum, SumGroup, add_amounts, describe_skipped
+from airflow_handoff.hitl.tables.sums import EXACT, Sum, SumGroup, add_amounts, describe_skipped
 from airflow_handoff.server.pages.table import values
 from airflow_handoff.server.pages.table.index import PatchedRows, TableIndex
 
@@ -78,7 +79,7 @@ def format_sums(rows: PatchedRows, sums: Iterable[Sum], formats: Formats) -> lis
     for column, by_group, skipped in sums:
         texts = [
             (description, format_number(by_group[group], formats, places=places[column]))
-            for group, description in _describe_groups(index, by_group)
+            for group, description in totals.describe_groups(by_group, index.review.labels)
         ]
         if texts or skipped:
             formatted_sums.append(FormattedSum(index.review.labels[column], texts, describe_skipped(skipped)))
@@ -96,7 +97,7 @@ def compare_sums(
     for sums in zip(*versions, strict=True):
         column = sums[0].column
         groups = dict.fromkeys(group for version in sums for group in version.by_group)
-        for group, description in _describe_groups(index, groups):
+        for group, description in totals.describe_groups(groups, index.review.labels):
             numbers = [version.by_group.get(group, Decimal(0)) for version in sums]
             change = EXACT.subtract(numbers[2], numbers[1])
             difference = format_number(change, formats, places=places[column])
@@ -146,39 +147,10 @@ def format_row_amounts(index: TableIndex, row: Row, formats: Formats) -> str:
     return ", ".join(texts)
 
 
-def _describe_groups(index: TableIndex, groups: Iterable[SumGroup]) -> list[tuple[SumGroup, str]]:
-    """Return each group with its description, in alphabetical order."""
-    described_groups = [(group, group.describe(index.review.labels)) for group in groups]
-    return sorted(described_groups, key=lambda pair: values.build_text_sort_key(pair[1]))
-
-
 def _count_places(versions: Sequence[PatchedRows]) -> dict[str, int]:
-    """Return the decimal places of each sum: those of the longest amount, or correction, in its currency."""
+    """Return the decimal places of each sum."""
     index = versions[0].index
-    review = index.review
     columns = get_plan(index).summed
-
-    def count_in_table() -> dict[str, int]:
-        rows = [*review.proposed.values(), *(review.before or {}).values()]
-        return {column.name: _count_column_places(column, rows) for column in columns}
-
-    places = dict(index.compute_once("places", count_in_table))
-    corrected_cells = [cells for version in versions for cells in version.patch.changes.values()]
-    for column in columns:
-        places[column.name] = max(places[column.name], _count_column_places(column, corrected_cells))
-
-    def is_comparable(column: AmountColumn, other: AmountColumn) -> bool:
-        # Without a currency, whole numbers may be quantities.
-        return column.currency_column == other.currency_column and bool(
-            column.currency_column or places[column.name]
-        )
-
-    return {
-        column.name: max((places[other.name] for other in columns if is_comparable(column, other)), default=0)
-        for column in columns
-    }
-
-
-def _count_column_places(column: AmountColumn, rows: Iterable[Row]) -> int:
-    amounts = map(column.read_amount, rows)
-    return max([0, *(-int(amount.as_tuple().exponent) for amount in amounts if amount is not None)])
+    table_places = index.compute_once("places", lambda: totals.count_table_places(columns, index.review))
+    corrections = [cells for version in versions for cells in version.patch.changes.values()]
+    return totals.choose_places(columns, table_places, corrections)

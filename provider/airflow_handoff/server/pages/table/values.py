@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import unicodedata
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import date, datetime, timedelta, timezone, tzinfo
@@ -14,21 +13,11 @@ from pydantic import TypeAdapter
 
 from airflow_handoff.hitl.fields.base import to_text
 from airflow_handoff.hitl.fields.numbers import to_decimal
+from airflow_handoff.hitl.presentation.text import build_natural_sort_key
 
-_ACCENTS = re.compile("[\u0300-\u036f]")
-#: Letters that Unicode does not split into a base letter and an accent.
-_PLAIN_LETTERS = str.maketrans({"ø": "o", "ł": "l", "đ": "d", "\u0131": "i", "æ": "ae", "œ": "oe"})
 _ISO_DATE = re.compile(r"\d{4}-\d\d-\d\d")
 _DATETIME = TypeAdapter(datetime)
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
-
-
-def fold_text(text: str) -> str:
-    """Remove case and accents, so that ``muller`` finds ``Müller``."""
-    if text.isascii():
-        return text.lower()
-    unaccented_text = _ACCENTS.sub("", unicodedata.normalize("NFKD", text).casefold())
-    return unicodedata.normalize("NFC", unaccented_text).translate(_PLAIN_LETTERS)
 
 
 def is_empty(value: object) -> bool:
@@ -95,8 +84,8 @@ _TEMPORAL_FORMATS: tuple[tuple[re.Pattern[str], Callable[[str], timedelta]], ...
 
 
 def build_text_sort_key(value: object) -> str:
-    """Order text without regard to case and accents, and so that ``A-9`` comes before ``A-10``."""
-    return re.sub(r"\d+", lambda digits: digits[0].zfill(30), fold_text(to_text(value)))
+    """Order any cell as text."""
+    return build_natural_sort_key(to_text(value))
 
 
 def measure_bytes(value: object) -> int:

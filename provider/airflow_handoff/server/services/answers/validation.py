@@ -16,6 +16,8 @@ from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates
 from airflow_handoff.hitl.delivery.links import build_required_actions_url
 from airflow_handoff.hitl.intake import Intake, decide_intake
+from airflow_handoff.hitl.presentation.denials import address_denial
+from airflow_handoff.hitl.presentation.status import Ending, describe_ending
 from airflow_handoff.hitl.question import Answer, FormField, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import (
@@ -42,11 +44,6 @@ if TYPE_CHECKING:
 _HTTP_STATUS_BY_CAUSE = {"answer": 400, "voted": 409, "excluded": 403, "not_assigned": 403, "person": 403}
 
 _TIMED_OUT_MESSAGE = "This request has timed out."
-_FINISHED_STATE_PHRASES = {
-    "failed": "has failed",
-    "success": "was marked a success",
-    "skipped": "was skipped",
-}
 
 
 @dataclass(frozen=True)
@@ -229,7 +226,7 @@ def require_pending(request: StoredRequest) -> None:
         message = f"This request has already been answered by {answered_by} at {answered_at}."
         raise ApiError(409, message, code="answered", answered_by=answered_by, answered_at=answered_at)
     if status is RequestStatus.OVER:
-        raise ApiError(409, describe_finished_task(request))
+        raise ApiError(409, describe_ending(Ending(f"task_{request.record.state}")).text)
     if status is RequestStatus.NOT_ASKED:
         if row is None:
             raise ApiError(404, f"Task {request.record.task_id} has not created a request yet.")
@@ -242,13 +239,6 @@ def require_answerable(request: StoredRequest) -> None:
     """Like :func:`require_pending`, but let the retry of a delayed answer replace Airflow's defaults."""
     if not request.has_defaults_applied:
         require_pending(request)
-
-
-def describe_finished_task(request: StoredRequest) -> str:
-    """Explain that a request's task finished without an answer."""
-    state = str(request.record.state)
-    phrase = _FINISHED_STATE_PHRASES.get(state, f"is {state}")
-    return f"This request is no longer open: its task {phrase}."
 
 
 def build_outdated_error(request: StoredRequest) -> ApiError:
@@ -369,7 +359,7 @@ def find_restriction(request: StoredRequest, viewer: Viewer) -> Restriction:
             f"This request is assigned to {names}. If you answer, your eligibility is checked again."
         )
     if denial is not None:
-        return Restriction(capitalize_first(denial.reason), closed_options)
+        return Restriction(address_denial(denial.reason), closed_options)
     return _describe_earlier_vote(access, closed_options)
 
 

@@ -23,7 +23,7 @@ from airflow_handoff.server.services.answers.validation import (
     build_outdated_error,
     require_pending,
 )
-from airflow_handoff.server.services.audit import reading, recording
+from airflow_handoff.server.services.audit import recording
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users import identity
 
@@ -150,12 +150,3 @@ def _resume_task(request: StoredRequest, note: str, username: str) -> bool:
     if request.phase in WOKEN_PHASES:
         return answers.replace_resume_event(request.record, event)
     return answers.resume_with_event(request.record, event, RESUMABLE_TRIGGERS)
-
-
-def read_withdrawal_message(request: StoredRequest) -> str | None:
-    """Describe who withdrew a request and why, if it was withdrawn. Blocks on the database."""
-    for entry in reading.read_entries_by_kind(request.task_key, entries.Withdrawn, limit=100):
-        if entry.details.ti_id == request.record.ti_id:
-            note = f" Note: {entry.details.note}" if entry.details.note else ""
-            return f"{entry.owner} withdrew this request.{note}"
-    return None

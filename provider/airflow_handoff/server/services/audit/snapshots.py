@@ -123,7 +123,7 @@ def build_file_snapshot(table: ShownTable | None, attachments: Sequence[File]) -
     if attachments:
         snapshot.attachments = [to_stored_file(file) for file in attachments]
     if table:
-        table_fields = table.model_dump(mode="json", exclude={"preview", "preview_rows", "changes"})
+        table_fields = table.model_dump(mode="json", exclude={"preview", "preview_rows", "changes", "sums"})
         snapshot.table = StoredTable.model_validate(table_fields)
     return snapshot
 

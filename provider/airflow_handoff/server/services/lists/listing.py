@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta, timezone
+from itertools import islice
 from typing import TYPE_CHECKING, Any, cast
 from uuid import UUID
 
@@ -19,7 +21,11 @@ from airflow_handoff._store import inbox, records
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.compat.suspension import get_resume_delay
 from airflow_handoff.compat.versions import HAS_ANSWER_HISTORY, HAS_REGIONS
+from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates
+from airflow_handoff.hitl.presentation.description import Description
+from airflow_handoff.hitl.presentation.result import ENGLISH, upgrade_row_body
+from airflow_handoff.hitl.presentation.table_sums import describe_sums
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Counted
@@ -27,13 +33,23 @@ from airflow_handoff.hitl.votes import compute_progress, describe_vote_to_voter
 from airflow_handoff.server.client import AirflowClient, build_task_instance_path
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.exchanges import BufferedResponse
-from airflow_handoff.server.models import HandoffFacts, Person, Requests, TableFacts, Vote
+from airflow_handoff.server.models import (
+    HandoffFacts,
+    Person,
+    Reply,
+    RequestDescription,
+    Requests,
+    Requirement,
+    TableFacts,
+    Vote,
+)
 from airflow_handoff.server.services.answers import shown_question
+from airflow_handoff.server.services.descriptions import read_descriptions
 from airflow_handoff.server.services.lists.inbox import ANSWER_PERMISSION, READ_PERMISSION
 from airflow_handoff.server.services.lists.inbox import list_requests as list_inbox_requests
 from airflow_handoff.server.services.obstacles import find_obstacles
 from airflow_handoff.server.services.outlook import Outlook
-from airflow_handoff.server.services.request import RequestStatus, StoredRequest
+from airflow_handoff.server.services.request import RequestStatus, StoredRequest, is_handled_by_handoff
 from airflow_handoff.server.services.users.access import Access, Viewer
 from airflow_handoff.server.services.users.availability import Availability
 from airflow_handoff.server.services.users.identity import require_session
@@ -52,6 +68,8 @@ _LIST_FILTERS = ("state", "responded_by_user_id", "responded_by_user_name", "ord
 
 # Airflow passes larger numbers to the database, which fails.
 _MAX_DIGITS = 9
+#: Each batch takes a query, and is held in memory.
+_DESCRIBED_AT_ONCE = 200
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 _MICROSECOND = timedelta(microseconds=1)
 
@@ -168,16 +186,16 @@ def render_pending_page(user: BaseUser, query: PendingQuery) -> bytes:
 
 
 def _serialize_page(requests: Iterable[StoredRequest], viewer: _ListViewer, cursor: str | None) -> bytes:
-    items = (
-        to_json(
-            _build_hitl_detail(request.record)
-            | _build_handoff_fields(request.copy_with_vote_counted(), viewer)
-            | {"obstacles": find_obstacles(request, viewer.availability)},
-            inf_nan_mode="null",
-        )
-        for request in requests
-        if request.is_pending
-    )
+    pending_requests = (request for request in requests if request.is_pending)
+    items = []
+    while batch := list(islice(pending_requests, _DESCRIBED_AT_ONCE)):
+        for request, description in zip(batch, read_descriptions(batch), strict=True):
+            detail = _build_hitl_detail(request.record)
+            detail |= _build_handoff_fields(request.copy_with_vote_counted(), viewer)
+            detail["obstacles"] = find_obstacles(request, viewer.availability)
+            detail["description"] = _convert_description(description)
+            _upgrade_body(detail, request)
+            items.append(to_json(detail, inf_nan_mode="null"))
     return b'{"hitl_details":[%b],"next_cursor":%b}' % (b",".join(items), to_json(cursor))
 
 
@@ -236,7 +254,7 @@ async def read_hitl_detail(
         raise ApiError(404, "Viewing earlier tries requires Airflow 3.2 or later.")
     if is_latest:
         await run_in_threadpool(_add_handoff_fields, [detail], user, is_list=False)
-    return {"handoff": None, "obstacles": [], **detail}
+    return {"handoff": None, "obstacles": [], "description": None, **detail}
 
 
 def _explain_missing_request(task_key: TaskKey) -> None:
@@ -264,21 +282,61 @@ def _parse_airflow_response(reply: BufferedResponse) -> dict[str, Any]:
 
 
 def _add_handoff_fields(details: list[dict[str, Any]], user: BaseUser, *, is_list: bool = True) -> None:
-    """Add the ``handoff``, ``mine`` and ``obstacles`` fields to Airflow's HITL details."""
+    """Add the ``handoff``, ``mine``, ``obstacles`` and ``description`` fields to Airflow's HITL details."""
     task_keys = [shown_question.parse_task_key(detail) for detail in details]
-    records_by_key = {
-        record.task_key: record for record in records.read_requests([key for key in task_keys if key])
+    requests = {
+        record.task_key: StoredRequest.from_record_ignoring_errors(record)
+        for record in records.read_requests([key for key in task_keys if key])
     }
+    descriptions = dict(zip(requests, read_descriptions(list(requests.values())), strict=True))
     viewer = _ListViewer(user)
     for task_key, detail in zip(task_keys, details, strict=True):
-        if task_key is not None and task_key in records_by_key:
-            request = StoredRequest.from_record_ignoring_errors(records_by_key[task_key])
+        if task_key is not None and task_key in requests:
+            request = requests[task_key]
             detail.update(_build_handoff_fields(request, viewer))
             _include_vote_being_counted(detail, request, viewer)
             outlook = None if is_list else Outlook(request, user)
             detail["obstacles"] = find_obstacles(request, viewer.availability, outlook)
+            detail["description"] = _convert_description(descriptions[task_key])
+            _upgrade_body(detail, request)
         else:
-            detail.update(handoff=None, mine=False, obstacles=[])
+            detail.update(handoff=None, mine=False, obstacles=[], description=None)
+
+
+def _upgrade_body(detail: dict[str, Any], request: StoredRequest) -> None:
+    """Leave out the votes that an earlier release has written into the row, which may be outdated."""
+    body = detail.get("body")
+    if body and (upgraded_body := upgrade_row_body(body)) != body:
+        with contextlib.suppress(HandoffError):
+            if is_handled_by_handoff(request.record):
+                detail["body"] = upgraded_body or None
+
+
+def _convert_description(description: Description) -> RequestDescription:
+    status = description.describe_status()
+    requirements = [
+        Requirement(
+            group=line.group or None,
+            filled=line.filled,
+            required=line.required,
+            waiting_for=[user.name for entry in line.awaited for user in (entry.assignee, *entry.delegates)],
+        )
+        for line in (description.checklist.lines if description.checklist else ())
+    ]
+    return RequestDescription(
+        status=status.kind,
+        text=status.text,
+        asked_at=description.asked_at,
+        answers=[
+            Reply(by=reply.name, for_whom=reply.on_behalf_of, options=list(reply.options), at=reply.at)
+            for reply in description.replies
+        ],
+        checklist=requirements,
+        lines=list(map(str, description.list_checklist_items())),
+        turned_away=[user.name for user in description.turned_away],
+        notice=description.describe_turned_away() or None,
+        sums=describe_sums(description.sums, ENGLISH),
+    )
 
 
 def _include_vote_being_counted(detail: dict[str, Any], request: StoredRequest, viewer: _ListViewer) -> None:

@@ -296,7 +296,7 @@ async def test_requester_can_track_and_withdraw(api: Api, dag_id: str) -> None:
     assert await subjects(api, dag_id, "alice", view="asked") == []
     listed = await api.call("GET", f"/handoff/inbox?view=asked&dag={dag_id}", user="bob", cookie=True)
     assert re.findall(r'"status \w+">([^<]*)', listed.text) == [
-        *("Waiting for alice", "Waiting for you, 1 of 2", "Approved by alice"),
+        *("Waiting for you, 1 of 2", "Waiting for alice", "Approved by alice"),
     ]
     path = f"/handoff/answer?{urlencode({'dag_id': dag_id, 'run_id': 'run', 'task_id': 'open'})}"
     for name, ended in (("open", "scheduled" if HAS_AWAITING_INPUT else "failed"), ("voted", "failed")):
@@ -312,7 +312,7 @@ async def test_requester_can_track_and_withdraw(api: Api, dag_id: str) -> None:
         assert (await send(api, there, values, user="bob")).status_code == 409
     for where in (path, path.replace("voted", "open"), f"/handoff/inbox?view=asked&dag={dag_id}"):
         result = (await api.call("GET", where, user="bob", cookie=True)).text
-        assert re.search("bob withdrew [^<]* Ordered &lt;twice&gt;", result)
+        assert re.search("You withdrew [^<]* Ordered &lt;twice&gt;", result)
 
 
 async def test_page_shows_all_votes(api: Api, dag_id: str) -> None:
@@ -353,7 +353,8 @@ async def test_the_history_keeps_the_answers_of_earlier_attempts(
     over: dict[str, Any] = {"next_method": None, "next_kwargs": None}
     for name in (*names, "another operator's"):
         ask(dag_id, name)
-        assert (await api.patch(dag_id, name, ["Approve"])).status_code == 200
+        option = "Reject" if name == "rejected" else "Approve"
+        assert (await api.patch(dag_id, name, [option])).status_code == 200
         if name in ("cleared", "tried again", "elsewhere"):
             rows.clear_task(dag_id, "run", name)
         elif name != "goes on":
@@ -373,11 +374,11 @@ async def test_the_history_keeps_the_answers_of_earlier_attempts(
     counted = {"outcome": "approved", "code": None, "try_number": 2, "answer": answer}
     rows.add_xcom(dag_id, "tried again", "handoff", counted)
     shown = (await api.call("GET", f"/handoff/history?dag={dag_id}", cookie=True)).text
-    cell = r'Approved by you</p>\s*(?:<p class="help">([^<]*)</p>)?'
+    cell = r'(?:Approved|Rejected) by you</p>\s*(?:<p class="help">([^<]*)</p>)?'
     result = re.findall(rf'answer\?[^"]*">([^<]*)</a>.*?{cell}', shown, re.DOTALL)
     assert {html.unescape(name): text.lower() for name, text in result} == {
         "died": "the task failed before processing the answer",
-        "rejected": "rejected",
+        "rejected": "",
         "died later": "approved, then the task failed",
         "cleared": "the task was later cleared or retried",
         "tried again": "approved in attempt 2",

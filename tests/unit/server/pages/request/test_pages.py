@@ -222,7 +222,7 @@ async def test_csrf_protection(api: Api, dag_id: str) -> None:
 
 
 @pytest.mark.asyncio
-async def test_disabled_button_shows_the_reason(api: Api, dag_id: str) -> None:
+async def test_user_who_cannot_answer_gets_the_reason_instead_of_buttons(api: Api, dag_id: str) -> None:
     """A viewer, and somebody who is not assigned."""
     rows.add_task(
         dag_id, "run", "ask", asked=rows.build_question(assigned_users=(Respondent.from_value("bob"),))
@@ -230,7 +230,7 @@ async def test_disabled_button_shows_the_reason(api: Api, dag_id: str) -> None:
     for user, words in (("viewer", "permission to answer"), ("alice", "assigned to bob")):
         page = await api.call("GET", address(dag_id), cookie=True, user=user)
         assert words in page.text
-        assert re.search(r"<button [^>]*disabled[^>]*>Approve", page.text)
+        assert ">Approve</button>" not in page.text
         sent = await send(api, address(dag_id), {**form_of(page), "option": "Approve"}, user=user)
         assert sent.status_code == 403
     assert answered(dag_id)[1] is None
@@ -244,7 +244,7 @@ async def test_possible_new_group_member_can_submit(api: Api, dag_id: str) -> No
     rows.add_task(dag_id, "run", "ask", asked=rows.build_question(assigned_users=(bob,)), **known)
     page = await api.call("GET", address(dag_id), cookie=True, user="alice")
     assert ("checked again" in page.text) is HAS_AWAITING_INPUT
-    assert bool(re.search(r"<button [^>]*disabled[^>]*>Approve", page.text)) is not HAS_AWAITING_INPUT
+    assert (">Approve</button>" in page.text) is HAS_AWAITING_INPUT
 
 
 @pytest.mark.asyncio

@@ -106,7 +106,7 @@ async def test_a_page_shows_a_vote_that_is_being_counted(api, dag_id):
             assert "1 of 2" in page
             assert f"{'You' if page is voter else 'alice'}</strong> approved" in page
             assert ("is being processed" in page) is not counted
-            assert "status approved" not in page
+            assert "Approved by" not in page
         assert "You approved; " in voter
         assert "one more is needed. You may still change your mind." in voter
         assert 'disabled aria-describedby="why">Approve' in voter
@@ -289,7 +289,7 @@ async def test_escalation_assignee_must_wait(api, dag_id):
     address = f"/handoff/answer?dag_id={dag_id}&run_id=run&task_id=gate"
     page = (await api.call("GET", address, user="bob", cookie=True)).text
     assert "cannot answer yet" in page
-    assert page.count(' disabled aria-describedby="why"') == 2
+    assert 'name="option"' not in page
     early = await api.approve(dag_id, "gate", user="bob")
     assert early.status_code == 403
     assert "may answer in about " in early.json()["detail"]

@@ -1,0 +1,196 @@
+"""The one description of a request that the pages, lists, messages, REST API and CLI all render."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import NamedTuple
+
+from airflow_handoff.hitl.approvers import (
+    compute_escalation_level,
+    join_with_and,
+    list_assignees_and_delegates,
+)
+from airflow_handoff.hitl.policy import Rules
+from airflow_handoff.hitl.presentation.checklist import (
+    Checklist,
+    Item,
+    NameFormatter,
+    build_checklist,
+    capitalize_you,
+    list_checklist_items,
+    summarize_checklist,
+)
+from airflow_handoff.hitl.presentation.markdown import render_text
+from airflow_handoff.hitl.presentation.result import render_full_body
+from airflow_handoff.hitl.presentation.status import Ending, Reply, Status, describe_ending, list_replies
+from airflow_handoff.hitl.presentation.table_sums import TableSum, parse_sums
+from airflow_handoff.hitl.question import REJECT, Question, Respondent
+from airflow_handoff.hitl.state import RequestState, ShownTable
+from airflow_handoff.hitl.votes import map_awaited_users
+
+#: The longest body that a list displays, as visible text and as Markdown source.
+MAX_BODY_CHARS = 240
+MAX_SOURCE_CHARS = 2_000
+
+
+class Circumstances(NamedTuple):
+    """What is known about a request apart from its question and its state.
+
+    :param asked_at: When it was first asked, which may have been in an earlier attempt.
+    :param ending: Why it is not pending.
+    :param final_table: The table of a request that has ended, with the last corrections.
+    :param turned_away: The users who tried to answer it, and have not answered since.
+    :param has_earlier_values: Whether its page shows form values from earlier in the run.
+    :param has_blocked_work: Whether its page warns that later tasks cannot run.
+    """
+
+    asked_at: datetime | None = None
+    ending: Ending | None = None
+    final_table: ShownTable | None = None
+    turned_away: tuple[Respondent, ...] = ()
+    has_earlier_values: bool = False
+    has_blocked_work: bool = False
+
+
+@dataclass(frozen=True)
+class Description:
+    """The facts about a request. It has either an *ending* or a *checklist*.
+
+    :param asked_at: When it was first asked. Votes and revisions do not change that.
+    :param replies: The answers that count.
+    :param table: Its table, unless a correction has outdated the row count and the sums.
+    """
+
+    question: Question
+    state: RequestState | None
+    circumstances: Circumstances
+    asked_at: datetime | None
+    ending: Ending | None
+    checklist: Checklist | None
+    replies: tuple[Reply, ...]
+    turned_away: tuple[Respondent, ...]
+    table: ShownTable | None
+
+    @property
+    def sums(self) -> tuple[TableSum, ...]:
+        """The sums of the rows that an approval releases, if the task has stored them."""
+        return parse_sums(self.table.sums) if self.table else ()
+
+    def list_user_names(self) -> set[str]:
+        """Return the names that its texts can mention, so that a channel can look them up together."""
+        users = list(self.turned_away)
+        for line in self.checklist.lines if self.checklist else ():
+            users += [user for entry in line.awaited for user in (entry.assignee, *entry.delegates)]
+        names = {user.name for user in users}
+        names.update(name for reply in self.replies for name in (reply.name, reply.on_behalf_of) if name)
+        return names
+
+    def describe_status(self, format_name: NameFormatter = str) -> Status:
+        """Return the short form of the checklist, or the outcome."""
+        if self.checklist is None:
+            return describe_ending(self.ending or Ending("unrecorded"), format_name)
+        if self.state is not None and self.state.callback is not None:
+            return Status("pending", "Waiting for a callback", "Pending")
+        return Status("pending", summarize_checklist(self.checklist, format_name), "Pending")
+
+    def list_checklist_items(self, format_name: NameFormatter = str) -> list[Item]:
+        """Return the long form of the checklist, or nothing if the status says as much."""
+        if self.checklist is None or self.checklist.is_single_answer:
+            return []
+        return list_checklist_items(self.checklist, format_name)
+
+    def describe_turned_away(self, format_name: NameFormatter = str) -> str:
+        """Return a sentence about the users who tried to answer, or an empty string if there are none."""
+        if not self.turned_away:
+            return ""
+        names = join_with_and([format_name(user.name) for user in self.turned_away])
+        if len(self.turned_away) == 1:
+            return capitalize_you(f"{names} tried to answer, but that answer was not saved.")
+        return capitalize_you(f"{names} tried to answer, but those answers were not saved.")
+
+    def find_review_reason(self, reader: Respondent, option: str = "") -> str:
+        """Return why a list cannot show all that *reader* must see before choosing *option*, if it cannot."""
+        policy = self.state.policy if self.state else None
+        if policy and policy.comment == "required_on_reject" and option == REJECT:
+            return self._content_review_reason or "requires a comment"
+        if self._content_review_reason:
+            return self._content_review_reason
+        if not all(map(reader.is_same_as, self.turned_away)):
+            return "has a user who tried to answer"
+        if self.circumstances.has_blocked_work:
+            return "has later tasks that cannot run"
+        if self.circumstances.has_earlier_values:
+            return "depends on values that were entered earlier in its run"
+        return ""
+
+    @functools.cached_property  # It may render the body.
+    def _content_review_reason(self) -> str:
+        state = self.state
+        if state and state.files:
+            return "has a table" if state.table else "has attachments"
+        if self.question.form:
+            return "has a form"
+        if state and state.policy and state.policy.comment == "required":
+            return "requires a comment"
+        if state and state.result and state.result.value is None:
+            return "has a result that is too large to show"
+        body = render_full_body(state) if state else self.question.body
+        return "has a long description" if body and _is_too_long_for_list(body) else ""
+
+
+def _is_too_long_for_list(body: str) -> bool:
+    if len(body) > MAX_SOURCE_CHARS:
+        return True
+    # The dashes that underline a table's headings do not count.
+    words = (word for word in render_text(body).split() if word.strip("-"))
+    return len(" ".join(words)) > MAX_BODY_CHARS
+
+
+def describe_request(
+    question: Question, state: RequestState | None, circumstances: Circumstances, now: datetime
+) -> Description:
+    """Describe a request at *now*.
+
+    :param state: Its state with every saved vote counted. Finished tasks and other providers have none.
+    """
+    asked_at = circumstances.asked_at
+    if (ending := circumstances.ending) is not None:
+        return Description(
+            question,
+            state,
+            circumstances,
+            asked_at,
+            ending,
+            checklist=None,
+            replies=ending.replies,
+            turned_away=(),
+            table=circumstances.final_table,
+        )
+    is_outdated = state is None or state.result is None or state.result.is_outdated
+    return Description(
+        question,
+        state,
+        circumstances,
+        asked_at,
+        ending=None,
+        checklist=_build_pending_checklist(question.assigned_users, state, now),
+        replies=list_replies(state.votes if state else ()),
+        turned_away=circumstances.turned_away,
+        table=state.table if state and not is_outdated else None,
+    )
+
+
+def _build_pending_checklist(
+    assignees: Sequence[Respondent], state: RequestState | None, now: datetime
+) -> Checklist:
+    if state is None or state.policy is None:
+        users = list_assignees_and_delegates(state, now) if state else assignees
+        return build_checklist(Rules(first=tuple(users)), (), dict.fromkeys(users), level=0)
+    rules = state.policy
+    if state.kind != "approval":  # Its first answer decides.
+        rules = Rules(first=rules.first, levels=rules.levels)
+    level = compute_escalation_level(state, now)
+    return build_checklist(rules, state.votes, map_awaited_users(state, now), level)

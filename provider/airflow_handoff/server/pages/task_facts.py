@@ -1,0 +1,59 @@
+"""Describe the run and the task of a request. These functions may block on the database."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from airflow_handoff._store import requesters
+from airflow_handoff.hitl.presentation.status import Ending
+from airflow_handoff.hitl.presentation.text import describe_run_trigger
+from airflow_handoff.server.services.lists import approval_keys
+from airflow_handoff.server.services.lists.runs import Outcome
+from airflow_handoff.server.services.request import RequestStatus, StoredRequest
+
+
+def read_requester_name(request: StoredRequest) -> str:
+    """Name the user or event that triggered the request's Dag run."""
+    return read_requester_names([request])[0]
+
+
+def read_requester_names(requests: Sequence[StoredRequest]) -> list[str]:
+    """Like :func:`read_requester_name`, with one query. Usernames replace Airflow's display names."""
+    records = [request.record for request in requests]
+    accounts = {}
+    if any(record.started_by for record in records):
+        accounts = requesters.read_requesters(records)
+    names = []
+    for record in records:
+        username = accounts.get(record.ti_id, {}).get("username", record.started_by)
+        names.append(describe_run_trigger(username, record.run_type))
+    return names
+
+
+def describe_task_result(request: StoredRequest, outcome: Outcome | None, ending: Ending | None) -> str:
+    """Describe what the task did after the answer, or return an empty string if that is unknown."""
+    record = request.record
+    has_failed = record.state in ("failed", "up_for_retry")
+    if request.status is RequestStatus.NOT_ASKED and not has_failed:
+        # If there are kwargs, another provider's task is resuming with its answer.
+        if record.row and record.next_kwargs is None:
+            return "the task was later cleared or retried"
+        return ""
+    attempt = f"attempt {record.try_number}" if record.try_number > 1 else "the task"
+    if outcome is not None:
+        result = str(outcome["outcome"]).replace("_", " ")
+        if record.try_number > 1:
+            result += f" in {attempt}"
+        if has_failed and not outcome.get("code"):
+            result += ", then the task failed"
+        return result
+    if has_failed and not (record.row and record.row.responded_at):
+        return f"{attempt} failed"
+    if has_failed and _is_handoff_task(request) and not (ending and ending.outcome == "withdrawn"):
+        return f"{attempt} failed before processing the answer"
+    return ""
+
+
+def _is_handoff_task(request: StoredRequest) -> bool:
+    record = request.record
+    return record.task_id in approval_keys.read_approval_keys(record.dag_id, record.dag_version_id)

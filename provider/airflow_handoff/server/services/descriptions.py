@@ -1,0 +1,206 @@
+"""Read what the description of a request needs from the database. These functions block on it."""
+
+from __future__ import annotations
+
+import contextlib
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from datetime import datetime, timezone
+
+from pydantic import AwareDatetime, TypeAdapter, ValidationError
+
+from airflow_handoff._schema import entries, keys
+from airflow_handoff._schema.keys import Event
+from airflow_handoff._store import attempts, audit_log, xcoms
+from airflow_handoff._store.audit_log import AnyLogEntry
+from airflow_handoff._store.records import RequestRow
+from airflow_handoff.hitl.presentation.description import Circumstances, Description, describe_request
+from airflow_handoff.hitl.presentation.status import Ending, Reply, list_replies
+from airflow_handoff.hitl.question import Question, Respondent, Vote
+from airflow_handoff.hitl.state import ShownTable
+from airflow_handoff.hitl.verdict import Approved, Counted, Rejected
+from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
+from airflow_handoff.server.services.request import RequestStatus, StoredRequest
+from airflow_handoff.server.services.tasks import turned_away
+
+_TIME = TypeAdapter(AwareDatetime)
+_VOTES = TypeAdapter(list[Vote])
+_VOTERS = TypeAdapter(list[entries.Voter])
+
+
+def read_description(request: StoredRequest) -> Description:
+    """Describe one request."""
+    return read_descriptions([request])[0]
+
+
+def read_descriptions(requests: Sequence[StoredRequest]) -> list[Description]:
+    """Describe requests as they will be once their saved votes are counted, with two queries for all."""
+    requests = [request.copy_with_vote_counted() for request in requests]
+    closed_requests = [request for request in requests if not request.is_open]
+    outcomes = read_outcomes(closed_requests) if closed_requests else {}
+    entries_by_task = _read_entries(requests)
+    now = datetime.now(timezone.utc)
+    descriptions = []
+    for request in requests:
+        record = request.record
+        log_entries = entries_by_task[record.task_key[:4]]
+        if request.is_open:
+            circumstances = _read_open_circumstances(request, log_entries)
+        else:
+            circumstances = _read_closed_circumstances(request, outcomes.get(record.ti_id), log_entries)
+        question = request.question if record.row else Question(subject=record.task_id, options=())
+        descriptions.append(describe_request(question, request.state, circumstances, now))
+    return descriptions
+
+
+def _read_entries(requests: Sequence[StoredRequest]) -> Mapping[object, list[AnyLogEntry]]:
+    entries_by_task = defaultdict[object, list[AnyLogEntry]](list)
+    tasks = [request.task_key[:4] for request in requests]
+    for entry in audit_log.read_task_entries(tasks, (Event.WITHDRAWN, Event.MARKED, Event.TICKET)):
+        entries_by_task[entry.task].append(entry)
+    return entries_by_task
+
+
+def _read_open_circumstances(request: StoredRequest, log_entries: Sequence[AnyLogEntry]) -> Circumstances:
+    replies = list_replies(request.state.votes if request.state else ())
+    users: Sequence[Respondent] = ()
+    if turned_away.has_unreleased_ticket(log_entries):
+        users = [attempt.user for attempt in turned_away.read_turned_away(request)]
+    return Circumstances(_read_creation_time(request, replies), turned_away=tuple(users))
+
+
+def _read_closed_circumstances(
+    request: StoredRequest, outcome: Outcome | None, log_entries: Sequence[AnyLogEntry]
+) -> Circumstances:
+    own_entries = [entry for entry in log_entries if entry.details.ti_id == request.record.ti_id]
+    ending = _read_ending(request, outcome, own_entries)
+    recorded_time = None
+    final_table = None
+    if outcome is not None and ending.outcome != "cleared":
+        with contextlib.suppress(ValidationError):
+            recorded_time = _TIME.validate_python(outcome.get("asked_at"))
+        final_table = read_final_table(outcome)
+    return Circumstances(_read_creation_time(request, ending.replies, recorded_time), ending, final_table)
+
+
+def read_final_table(outcome: Outcome | None) -> ShownTable | None:
+    """Return the table that a task has recorded with its outcome. This needs no query."""
+    result = outcome.get("result") if outcome else None
+    if not isinstance(result, Mapping) or result.get("is_outdated") or not result.get("table"):
+        return None
+    try:
+        return ShownTable.model_validate(result["table"])
+    except ValidationError:
+        return None
+
+
+def _read_creation_time(
+    request: StoredRequest, replies: Sequence[Reply], recorded_time: datetime | None = None
+) -> datetime | None:
+    """Return when a request was first asked. Its row is created again after each vote."""
+    record = request.record
+    if record.row is None:
+        return None
+    if request.state is not None:
+        recorded_time = request.state.first_asked_at or request.state.asked_at
+    created_at = min(record.row.created_at, recorded_time or record.row.created_at)
+    if not any(reply.at and reply.at < created_at for reply in replies):
+        return created_at
+    # An earlier attempt has asked, or a release that did not record the time.
+    first_attempt = next(iter(attempts.read_attempts(record).current), None)
+    return min(created_at, (first_attempt and first_attempt.start_date) or created_at)
+
+
+def _read_ending(
+    request: StoredRequest, outcome: Outcome | None, log_entries: Sequence[AnyLogEntry]
+) -> Ending:
+    row = request.record.row
+    if row is None:
+        return _read_unasked_ending(request, outcome)
+    if request.status is RequestStatus.NOT_ASKED:
+        return Ending("cleared")
+    replies = _list_recorded_replies(outcome) if outcome else ()
+    if not replies and request.state:
+        replies = list_replies(request.state.votes)
+    if intervention := find_intervention(log_entries):
+        return intervention._replace(replies=replies)
+    if withdrawal := request.withdrawal:  # Its entry is written after the task has been woken.
+        return Ending("withdrawn", replies, by=withdrawal.by.name, note=withdrawal.note or "")
+    if row.responded_at is not None and (row.responded_by or outcome is None):
+        return _build_answered_ending(request, row, outcome, replies)
+    if outcome is not None:
+        return _convert_outcome(outcome, replies, row.chosen_options)
+    return _read_unrecorded_ending(request)._replace(replies=replies)
+
+
+def find_intervention(log_entries: Sequence[AnyLogEntry]) -> Ending | None:
+    """Return the withdrawal or the Mark Success among an attempt's entries. It overrides any answer."""
+    if withdrawals := audit_log.filter_by_kind(log_entries, entries.Withdrawn):
+        return Ending("withdrawn", by=withdrawals[0].owner or "", note=withdrawals[0].details.note or "")
+    if marks := audit_log.filter_by_kind(log_entries, entries.Marked):
+        return Ending("marked", by=marks[-1].owner or "")
+    return None
+
+
+def _build_answered_ending(
+    request: StoredRequest, row: RequestRow, outcome: Outcome | None, replies: tuple[Reply, ...]
+) -> Ending:
+    """Return the ending of a request whose row has the last answer."""
+    if row.responded_by is None:
+        return Ending("answered", chosen_options=row.chosen_options, timedout=True)
+    if outcome is None and isinstance(decision := request.decision_in_row, Counted):
+        replies = list_replies(decision.votes)
+        if isinstance(decision, Approved | Rejected):
+            return Ending("approved" if isinstance(decision, Approved) else "rejected", replies)
+        return _read_unrecorded_ending(request)._replace(replies=replies)
+    # Users may be able to edit the outcome XCom, so it counts only if it agrees with the row.
+    if not replies or replies[-1].options != row.chosen_options or outcome is None:
+        replies = (Reply(row.responded_by["name"], row.chosen_options, row.responded_at),)
+    if outcome is not None and outcome["outcome"] in ("superseded", "refused", "rejected"):
+        return Ending(outcome["outcome"], replies)
+    return Ending("answered", replies)
+
+
+def _list_recorded_replies(outcome: Outcome) -> tuple[Reply, ...]:
+    try:
+        if votes := _VOTES.validate_python(outcome.get("votes") or ()):
+            return list_replies(votes)
+        # With a custom XCom backend, only the voters are known.
+        voters = _VOTERS.validate_python(outcome.get("voters") or ())
+    except ValidationError:
+        return ()
+    return tuple(Reply(voter.name, tuple(voter.options), voter.at) for voter in voters if voter.options)
+
+
+def _convert_outcome(outcome: Outcome, replies: tuple[Reply, ...], row_options: Sequence[str] = ()) -> Ending:
+    answer = outcome.get("answer")
+    options = answer.get("chosen_options") if isinstance(answer, Mapping) else None
+    return Ending(
+        outcome["outcome"],
+        replies,
+        tuple(map(str, options or row_options)),
+        timedout=bool(outcome.get("timedout")),
+        note=str(outcome.get("explanation") or ""),
+    )
+
+
+def _read_unasked_ending(request: StoredRequest, outcome: Outcome | None) -> Ending:
+    if request.status is not RequestStatus.OVER:
+        return Ending("not_created")
+    if outcome is not None:
+        return _convert_outcome(outcome, _list_recorded_replies(outcome))
+    return Ending("failed_unasked" if request.record.state == "failed" else "finished_unasked")
+
+
+def _read_unrecorded_ending(request: StoredRequest) -> Ending:
+    """Explain why a task has finished without an answer or an outcome."""
+    record = request.record
+    if record.state == "skipped":
+        run_deadline = request.run_deadline
+        if run_deadline and record.updated_at and run_deadline <= record.updated_at:
+            return Ending("run_timed_out")
+    if record.state == "failed":
+        reason = xcoms.read_task_xcoms([record], keys.XCom.NOT_OPENED).get(request.task_key)
+        if isinstance(reason, str):
+            return Ending("not_opened", note=reason)
+    return Ending(f"task_{record.state}")

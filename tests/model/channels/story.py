@@ -1,0 +1,130 @@
+"""A request's history, and the facts that follow from it. This shares no code with the provider."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from datetime import datetime
+from decimal import Decimal
+from random import Random
+
+#: The lines of each kind of quorum: the label, the number of approvals and the members.
+QUORUMS = {
+    "groups": {"Finance": (2, ("ada", "bob", "cleo")), "Security": (1, ("dan",))},
+    "pool": {"": (2, ("ada", "bob", "cleo"))},
+    "everyone": {"": (3, ("ada", "bob", "cleo"))},
+}
+DELEGATOR, DELEGATE, ESCALATED_USER, REQUESTER = "ada", "admin", "olaf", "rita"
+AMOUNTS = {"A-1": Decimal("100000.00"), "A-2": Decimal("10000.50"), "A-3": Decimal("879.50")}
+_OUTCOME_BY_TIMEOUT_ACTION = {"fail": "timed out", "reject": "rejected", "auto_approve": "approved"}
+
+
+@dataclass(frozen=True)
+class Plan:
+    """The arguments of a request."""
+
+    quorum: str
+    has_table: bool = False
+    escalates: bool = False
+    required_rejections: int = 1
+    on_timeout: str = "fail"
+
+    @classmethod
+    def choose(cls, random: Random) -> Plan:
+        """Return random arguments."""
+        return cls(
+            quorum=random.choice(list(QUORUMS)),
+            has_table=random.random() < 0.5,
+            escalates=random.random() < 0.5,
+            required_rejections=random.choice((1, 2)),
+            on_timeout=random.choice(list(_OUTCOME_BY_TIMEOUT_ACTION)),
+        )
+
+
+@dataclass
+class Story:
+    """What has happened so far."""
+
+    plan: Plan
+    asked_between: tuple[datetime, datetime]
+    #: Each assignee's vote: who has cast it, and whether it approves.
+    votes: dict[str, tuple[str, bool]] = field(default_factory=dict)
+    amounts: dict[str, Decimal] = field(default_factory=AMOUNTS.copy)
+    turned_away: set[str] = field(default_factory=set)
+    is_delegated: bool = False
+    is_escalated: bool = False
+    outcome: str | None = None
+    has_timed_out: bool = False
+
+    def list_members(self, label: str) -> list[str]:
+        """Return the assignees who can fill a line. An escalation adds no member to a group."""
+        _, members = QUORUMS[self.plan.quorum][label]
+        return [*members, ESCALATED_USER] if self.is_escalated and not label else list(members)
+
+    def count_approvals(self) -> dict[str, tuple[int, int]]:
+        """Return the approvals that each line has, and those that it requires."""
+        counts = {}
+        for label, (required, _) in QUORUMS[self.plan.quorum].items():
+            approvals = sum(self.votes[name][1] for name in self.list_members(label) if name in self.votes)
+            counts[label] = (min(approvals, required), required)
+        return counts
+
+    def list_awaited(self) -> dict[str, set[str]]:
+        """Return who can give a missing approval of each line."""
+        awaited = {}
+        for label, (filled, required) in self.count_approvals().items():
+            names = {
+                name for name in self.list_members(label) if name not in self.votes and filled < required
+            }
+            awaited[label] = names | {DELEGATE} if self.is_delegated and DELEGATOR in names else names
+        return awaited
+
+    def list_voters(self, *, approves: bool) -> set[str]:
+        """Return who has approved, or rejected."""
+        return {voter for voter, is_approval in self.votes.values() if is_approval == approves}
+
+    @property
+    def deciders(self) -> set[str]:
+        """The users who must be named with the outcome."""
+        if self.outcome == "withdrawn":
+            return {REQUESTER}
+        return set() if self.has_timed_out else self.list_voters(approves=self.outcome == "approved")
+
+    @property
+    def total(self) -> str:
+        """The sum of the table."""
+        return f"{sum(self.amounts.values()):,.2f}"
+
+    def can_lose(self, user: str) -> bool:
+        """Return whether a rejection decides the request, or leaves enough others for the quorum."""
+        if len(self.list_voters(approves=False)) + 1 >= self.plan.required_rejections:
+            return True
+        assignee = DELEGATOR if user == DELEGATE else user
+        for label, (filled, required) in self.count_approvals().items():
+            others = [name for name in self.list_members(label) if name not in (assignee, *self.votes)]
+            if filled + len(others) < required:
+                return False
+        return True
+
+    @property
+    def is_one_approval_short(self) -> bool:
+        """Whether the approval of any awaited user completes the quorum."""
+        return sum(required - filled for filled, required in self.count_approvals().values()) == 1
+
+    def vote(self, user: str, *, approves: bool, correction: dict[str, Decimal] | None = None) -> None:
+        """Count a vote. A correction cancels all others."""
+        if correction:
+            self.amounts |= correction
+            self.votes = {}
+        self.votes[DELEGATOR if user == DELEGATE else user] = (user, approves)
+        self.turned_away.discard(user)
+        if len(self.list_voters(approves=False)) >= self.plan.required_rejections:
+            self.outcome = "rejected"
+        elif all(filled == required for filled, required in self.count_approvals().values()):
+            self.outcome = "approved"
+
+    def time_out(self) -> None:
+        """Apply the timeout, which never approves over a user who was turned away."""
+        self.has_timed_out = True
+        self.outcome = _OUTCOME_BY_TIMEOUT_ACTION[self.plan.on_timeout]
+        if self.outcome == "approved" and self.turned_away:
+            self.outcome = "timed out"
