@@ -250,9 +250,9 @@ def get_provider_info() -> dict[str, Any]:
                     },
                     "ui_details": {
                         "description": (
-                            "Whether the Airflow UI shows the field values of a prefilled link, the reason "
-                            "for a refused answer, and a link to Handoff's page above a form, result or file."
-                            " It also hides the JSON editors of a table."
+                            "Whether the Airflow UI shows a request's status, a link to its page in Handoff, "
+                            "the field values of a prefilled link, and the reason for a refused answer. It "
+                            "also hides the JSON editors of a table."
                         ),
                         "version_added": "0.3.0",
                         "type": "boolean",

@@ -137,7 +137,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "ui-details",
             ("server.middleware.airflow_ui",),
             "Extends the response of `GET .../hitlDetails` for browsers.",
-            "Prefills fields and shows validation errors in the Airflow UI.",
+            "Shows the status and validation errors in the Airflow UI, and prefills fields.",
             setting="ui_details",
             requires=(f"{_MODELS_PACKAGE}.hitl:HITLDetail(task_instance, body, params, response_received)",),
             routes=(f"GET {REQUEST}",),

@@ -310,8 +310,8 @@ class RequestRunner:
             state = transitions.record_routing(state, self.arguments.routing, dag_version_id)
         self.task._expose_question(state)  # Notifiers read the question from the task.
         notifying_started_at = utcnow()
-        selected_notifiers = self.arguments.notifiers if notifiers is None else list(notifiers)
-        state, selected_notifiers = self.notifications.include_turned_away(state, selected_notifiers)
+        usual_notifiers = self.arguments.notifiers if notifiers is None else list(notifiers)
+        state, selected_notifiers = self.notifications.include_turned_away(state, usual_notifiers)
         if selected_notifiers:
             state = self.notifications.send(state, "asked", selected_notifiers)
             state = telemetry.record_event(state, "notified", len(selected_notifiers))
