@@ -333,7 +333,7 @@ evidence: $(DEV_ENV) ## Record the conformance results of the SDKs and update th
 	@$(BIN)/handoff capabilities matrix
 
 BENCHMARKS := bench-approval bench-hitl bench-language bench-sdks bench-capabilities bench-taskflow bench-runtime bench-telemetry \
-	bench-native-dags bench-inbox bench-tables bench-table-page bench-table-release bench-check bench-export bench-scale bench-middleware
+	bench-native-dags bench-python-bundle bench-inbox bench-tables bench-table-page bench-table-release bench-check bench-export bench-scale bench-middleware
 $(BENCHMARKS): bench-%: $(VERSION_ENVS)
 	@$(BIN)/python benchmarks/$(subst -,_,$*).py
 

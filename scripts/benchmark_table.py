@@ -159,6 +159,19 @@ def render_table_release_rows(results: Any) -> Iterator[str]:
     yield render_row(f"{name}: memory", "3.4", "MB", limit["memory"])
 
 
+def render_python_bundle_rows(results: Any) -> Iterator[str]:
+    """Yield the rows for a Python bundle with several files."""
+    name = "Starting a Python bundle with 100 modules"
+    peer = ("One module", results["single"])
+    yield render_row(f"{name}: CPU time", "", "ms", results["modules"], peer, "<= 1.2")
+    yield render_row(
+        f"{name}, for the first time on a worker", "", "ms", results["modules_first_start"], peer
+    )
+    yield render_row(
+        f"{name}, against the starter", "", "ms", results["modules"], ("Starter", results["starter"])
+    )
+
+
 def render_check_rows(results: Any) -> Iterator[str]:
     """Yield the rows for ``handoff check``."""
     names = {
@@ -320,6 +333,7 @@ def render_table() -> str:
         "language": render_language_rows,
         "runtime": render_runtime_rows,
         "sdks": render_sdks_rows,
+        "python_bundle": render_python_bundle_rows,
         "native_dags": render_native_dags_rows,
         "taskflow": render_taskflow_rows,
         "telemetry": render_telemetry_rows,

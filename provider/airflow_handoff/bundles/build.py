@@ -9,7 +9,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from airflow_handoff._platforms import get_host_platform, read_program_platform
-from airflow_handoff.bundles import toolchains
+from airflow_handoff.bundles import interpreters, toolchains
 from airflow_handoff.bundles.metadata import (
     BundleMetadata,
     InvalidBundle,
@@ -44,6 +44,7 @@ def build_bundle(
     :raises BundleError: If a step fails. An earlier bundle is then unchanged.
     """
     project_file = _find_project_file(project)
+    python = interpreters.select_build_interpreter()
     with tempfile.TemporaryDirectory(prefix="handoff-build-") as scratch:
         if project_file.name in _COMPILERS:
             compiler, source_name = _COMPILERS[project_file.name]
@@ -51,11 +52,14 @@ def build_bundle(
             program, metadata = _compile_project(project, compiler, platform, Path(scratch), report_progress)
         else:
             source = project_file
-            program = toolchains.pack_python(source, Path(scratch))
+            program = toolchains.pack_python(project, python, Path(scratch))
             metadata = read_any(program).metadata
         target = _choose_target(project, program, metadata, output)
         metadata = metadata.model_copy(update={"source": metadata.source or source.name})
-        return pack_executable(program, target, metadata, source.read_bytes() if source.is_file() else b"")
+        bundle = pack_executable(program, target, metadata, source.read_bytes() if source.is_file() else b"")
+    if project_file.name in _PYTHON_SOURCES:
+        interpreters.remember_interpreter(target, python)
+    return bundle
 
 
 def find_conflicting_bundles(bundle: VerifiedBundle) -> list[Path]:

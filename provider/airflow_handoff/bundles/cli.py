@@ -46,9 +46,10 @@ def bundle() -> None:
 def build(directory: Path, platform: str | None, output: str | None, as_json: bool) -> None:
     """Build the project in DIRECTORY with go or cargo, run it to read its manifest, and pack it.
 
-    A Python project is only imported and packed. The bundle goes into the project's directory `bundles`, or
-    `dags` for a native Dag, and replaces the earlier one atomically. If a step fails, that one is unchanged,
-    and the exit code is 2.
+    A Python project is imported with $AIRFLOW_HANDOFF_PYTHON, or else Handoff's interpreter, and packed with
+    its modules and data files. The bundle goes into the project's directory `bundles`, or `dags` for a native
+    Dag, and replaces the earlier one atomically. If a step fails, that one is unchanged, and the exit code
+    is 2.
 
     \b
     Examples:

@@ -7,11 +7,11 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from airflow_handoff._platforms import get_host_platform, read_program_platform
+from airflow_handoff.bundles.interpreters import PYTHON_VARIABLE
 from airflow_handoff.bundles.metadata import rejected
 from airflow_handoff.exceptions import BundleError
 from airflow_handoff.sdk_path import python_sdk_path
@@ -94,24 +94,18 @@ def _find_rust_target(project: Path, platform: str) -> str:
     return target
 
 
-def pack_python(source: Path, scratch: Path) -> Path:
-    """Import a Python file apart from its neighbors, as a worker does, and return its bundle."""
-    shutil.copy(source, scratch)
-    bundle = scratch / re.sub(r"\W", "_", source.parent.resolve().name)
-    python = os.environ.get("AIRFLOW_HANDOFF_PYTHON") or sys.executable
-    if os.sep in python:
-        python = os.path.abspath(python)
-    search_path = filter(None, [str(python_sdk_path()), os.environ.get("PYTHONPATH")])
-    command = [python, "-m", "airflow_handoff_sdk.pack", source.name, "-o", str(bundle)]
+def pack_python(project: Path, python: str, scratch: Path) -> Path:
+    """Import a Python project with an interpreter, as a worker does, and return its bundle."""
+    if shutil.which(python) is None:
+        raise rejected(project, f"`{python}` was not found; correct {PYTHON_VARIABLE}")
+    bundle = scratch / re.sub(r"\W", "_", project.resolve().name)
+    given_folders = filter(None, os.environ.get("PYTHONPATH", "").split(os.pathsep))
+    search_path = os.pathsep.join([str(python_sdk_path()), *given_folders])
+    command = [python, "-m", "airflow_handoff_sdk.pack", str(project.resolve()), "-o", str(bundle)]
     try:
-        _run_tool(command, scratch, {"PYTHONPATH": os.pathsep.join(search_path)})
+        _run_tool(command, scratch, {"PYTHONPATH": search_path})
     except BundleError as error:
-        raise rejected(
-            source,
-            f"{error.reason}. The bundle has only this file, so what it imports must be installed for that "
-            "interpreter, which AIRFLOW_HANDOFF_PYTHON selects. For several files, pack a .pyz with "
-            "`python -m airflow_handoff_sdk.pack`",
-        ) from error
+        raise rejected(project, f"{error.reason}. {PYTHON_VARIABLE} selects another interpreter") from error
     return bundle
 
 

@@ -50,6 +50,11 @@ _FILE = click.Path(path_type=Path, dir_okay=False)
     type=click.FloatRange(min=0, min_open=True),
     help="Terminate the program after this many seconds.",
 )
+@click.option(
+    "--directory",
+    type=click.Path(path_type=Path, file_okay=False, exists=True),
+    help="The program's working directory. For a bundle, the default is an empty one.",
+)
 @click.option("--trace", type=_FILE, help="Record all messages and logs in this file.")
 @click.option(
     "--replay",
@@ -71,11 +76,15 @@ def run(
     env: tuple[str, ...],
     pass_env: tuple[str, ...],
     limit: float,
+    directory: Path | None,
     trace: Path | None,
     replay: Path | None,
     as_json: bool,
 ) -> None:
     """Run one task of COMMAND without Airflow, and show its messages, logs and result.
+
+    A bundle runs without the files of its project, as on a worker. A Python bundle runs with
+    $AIRFLOW_HANDOFF_PYTHON, or else with the interpreter that has built it.
 
     Exit codes: 0 if the task reported a state; 1 if it did not, does not exist, violated the protocol or
     differed from the replayed trace; 2 if the program could not be run.
@@ -90,11 +99,13 @@ def run(
     """
     from airflow_handoff.conformance import trial
     from airflow_handoff.conformance.case import Holdings
-    from airflow_handoff.conformance.runner import make_target
+    from airflow_handoff.conformance.isolation import prepare_target
 
     if (task is None) == (replay is None):
         raise click.UsageError("Specify either --task DAG.TASK or --replay TRACE.")
-    target = make_target(command, env=parse_assignments(env, "--env"), pass_env=pass_env)
+    target = click.get_current_context().with_resource(
+        prepare_target(command, parse_assignments(env, "--env"), pass_env, directory)
+    )
     on_entry = _ignore_entry if as_json else _print_entry
     if replay is not None:
         result = trial.replay_trace(target, replay, timeout_seconds=limit, on_entry=on_entry)

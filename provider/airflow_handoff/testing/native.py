@@ -15,6 +15,7 @@ from airflow_handoff._airflow.inprocess import DagFileUnreadable
 from airflow_handoff._airflow.supervisor.native import is_native_dag_file
 from airflow_handoff._native.dags import build_dag, finalize_result
 from airflow_handoff._schema.envelopes import list_serialized_tasks, strip_envelopes, unwrap_mapping
+from airflow_handoff.bundles import interpreters
 from airflow_handoff.coordinators.base import ExecutableCoordinator
 from airflow_handoff.coordinators.launch import Launch, read_native_dags
 from airflow_handoff.operators.runtime import RuntimeFunctionOperator, function_decorator
@@ -29,7 +30,8 @@ class _ProgramCoordinator(ExecutableCoordinator):
     """Runs one program, which does not have to be packaged."""
 
     def __init__(self, path: Path) -> None:
-        super().__init__(env={"PYTHONPATH": str(python_sdk_path())})
+        python = interpreters.select_run_interpreter(path)
+        super().__init__(env={"PYTHONPATH": str(python_sdk_path()), interpreters.PYTHON_VARIABLE: python})
         self.path = path.absolute()
 
     @property

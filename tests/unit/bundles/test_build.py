@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import sys
 
 import pytest
 from click.testing import CliRunner
@@ -16,7 +15,7 @@ from airflow_handoff.bundles import toolchains
 from airflow_handoff.bundles.index import BundleIndex, BundleNotFound
 from airflow_handoff.bundles.readers import read_executable
 from airflow_handoff.cli import handoff
-from airflow_handoff.sdk_path import python_sdk_path, sdk_sources
+from airflow_handoff.sdk_path import sdk_sources
 
 SOURCES = {"go": "main.go", "rust": "src/main.rs", "python": "main.py"}
 RISCV_PROGRAM = b"\x7fELF\x02\x01\x01".ljust(16, b"\0") + b"\x02\0\xf3\0" + bytes(100)
@@ -60,8 +59,7 @@ def test_edit_replaces_the_bundle_unless_the_build_fails(create_project, languag
     source.write_text("this is no program")
     assert run_handoff("bundle", "build", project).exit_code == 2
     assert list(bundle.parent.iterdir()) == [bundle]
-    python = ["--env", f"PYTHONPATH={python_sdk_path()}", "--env", f"AIRFLOW_HANDOFF_PYTHON={sys.executable}"]
-    result = run_handoff("run", "--task", "orders.total", "--arg", "rows=[1, 2]", *python, "--", bundle)
+    result = run_handoff("run", "--task", "orders.total", "--arg", "rows=[1, 2]", "--", bundle)
     assert "XCom return_value: 3" in result.output
 
 
@@ -108,14 +106,6 @@ def test_second_bundle_of_a_dag_gets_a_warning(create_project):
     renamed = project.rename(project.with_name("copy"))
     assert "my_sales has the same Dag" in run_handoff("bundle", "build", renamed).output
     assert run_handoff("bundle", "list", renamed / "bundles").output.count("CONFLICT") == 1
-
-
-def test_python_module_that_the_workers_would_lack_fails_the_build(create_project):
-    """The bundle has only one file."""
-    project = create_project("python")
-    (project / "prices.py").touch()
-    (project / "tasks.py").write_text("import prices\n" + (project / "tasks.py").read_text())
-    assert "only this file" in run_handoff("bundle", "build", project).output
 
 
 @pytest.mark.parametrize(

@@ -8,21 +8,18 @@ python:
   copy_sdk: false
   text:
     test: pytest
-    run: |-
-      export PYTHONPATH=$(python -c 'from airflow_handoff.sdk_path import python_sdk_path as p; print(p())')
-      handoff run --pass-env PYTHONPATH
-    workers: The bundle has one source file, so the modules that it imports must be installed on the workers.
+    workers: |-
+      The bundle has the project's modules and data files, but not the packages that it imports. Install those on the workers, and
+      set `AIRFLOW_HANDOFF_PYTHON` to an interpreter that has them, here and in the coordinator's `env` or as its `python_executable`.
 rust:
   coordinator: {name: ExecutableCoordinator, argument: executables_root}
   copy_sdk: true
   text:
     test: cargo test
-    run: handoff run
     workers: &platform If the workers have another platform, add `--platform linux/amd64` or `--platform linux/arm64`.
 go:
   coordinator: {name: GoCoordinator, argument: executables_root}
   copy_sdk: true
   text:
     test: go test
-    run: handoff run
     workers: *platform

@@ -8,10 +8,17 @@ import sys
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from types import ModuleType
-    from typing import Any
+    from typing import Any, BinaryIO
 
 MAGIC = b"AFBNDL01"
 TRAILER_SIZE = 64
+#: The line after the launcher of a bundle with several files. It continues with the version of this format,
+#: the entry file, and the length and the SHA-256 of the zip archive that follows.
+FILES_PREFIX = b"# airflow-handoff-files "
+FILES_VERSION = "1"
+#: The folders of a project from which it can import.
+IMPORT_FOLDERS = ("", "src/")
+_LAUNCHER_LINES = 3
 
 
 def load(target: str) -> Any:
@@ -30,6 +37,17 @@ def load(target: str) -> Any:
         sys.path.insert(0, os.path.dirname(path))
     if not path.endswith(".py"):
         return load_bundle(path, name)
+    return _import_file(path, name)
+
+
+def load_project(folder: str, entry: str) -> ModuleType:
+    """Import the entry file of a project, under the name by which its other modules import it."""
+    folders = [os.path.normpath(os.path.join(folder, name)) for name in IMPORT_FOLDERS]
+    sys.path[:0] = filter(os.path.isdir, folders)
+    return _import_file(os.path.join(folder, entry), os.path.splitext(entry)[0])
+
+
+def _import_file(path: str, name: str) -> ModuleType:
     from importlib.util import module_from_spec, spec_from_file_location
 
     spec = spec_from_file_location(name, path)
@@ -76,17 +94,60 @@ def load_bundle(path: str, name: str) -> ModuleType:
         path = os.path.join(path, "__main__.py")
         code = compile(read_file(path), path, "exec")
     elif path.endswith(".pyz"):
+        from importlib.machinery import PathFinder
         from zipimport import zipimporter
 
+        _keep_archive_in_memory(path)
         sys.path.insert(0, path)
         code = zipimporter(path).get_code("__main__")
+        if PathFinder.find_spec(name, [path]):  # shop.pyz must not hide its own package shop.
+            name += "_main"
     else:
-        code = compile(extract_source(read_file(path)), path, "exec")
+        with open(path, "rb") as file:
+            project = _unpack_project(file)
+            file.seek(0)
+            data = b"" if project else file.read()
+        if project:
+            return load_project(*project)
+        code = compile(extract_source(data), path, "exec")
     module = ModuleType(name)
     module.__file__ = path
     sys.modules[name] = module
     exec(code, module.__dict__)
     return module
+
+
+def _unpack_project(bundle: BinaryIO) -> tuple[str, str] | None:
+    """Return the folder and the entry file of a bundle with several files."""
+    header = [bundle.readline(256) for _ in range(_LAUNCHER_LINES + 1)][-1]
+    if not header.startswith(FILES_PREFIX):
+        return None
+    version, *fields = header[len(FILES_PREFIX) :].decode().split()
+    if version != FILES_VERSION:
+        raise ValueError(f"the bundle's files have the format {version}; upgrade Handoff on this worker")
+    from airflow_handoff_sdk.unpacking import unpack_files
+
+    entry, length, digest = fields
+    return unpack_files(bundle, int(length), digest), entry
+
+
+def _keep_archive_in_memory(path: str) -> None:
+    """Let later imports read the archive as it is now. ``zipimport`` opens its path again for each module.
+
+    Importing from a copy would change ``__file__``, by which a program may find files next to its archive.
+    """
+    import io
+    import zipimport
+    from types import SimpleNamespace
+
+    data = read_file(path)
+    module: Any = zipimport
+    original = getattr(module, "_io", io)
+
+    def open_code(name: str) -> Any:
+        return io.BytesIO(data) if name == path else original.open_code(name)
+
+    module._io = SimpleNamespace(**{**vars(original), "open_code": open_code})
 
 
 def read_file(path: str) -> bytes:

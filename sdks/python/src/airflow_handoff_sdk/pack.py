@@ -1,9 +1,12 @@
 """Pack tasks and their manifest into a bundle: ``python -m airflow_handoff_sdk.pack TASKS -o BUNDLE``.
 
 The extension of the bundle selects its format. ``.py`` is the source file with the manifest in a comment,
-which can be read without running it. ``.pyz`` is an archive of a folder whose ``__main__.py`` imports the
-tasks. Any other name produces an executable (format AFBNDL01) that consists of a shell launcher, the source,
-the manifest and a trailer.
+which can be read without running it. ``.pyz`` is an archive of a folder whose ``__main__.py``, ``tasks.py``
+or ``main.py`` imports the tasks. Any other name produces an executable (format AFBNDL01) that consists of a
+shell launcher, the source, the manifest and a trailer. For a folder whose ``tasks.py`` or ``main.py`` imports
+another of its modules, the folder's files follow the launcher.
+
+Neither has ``.env*``, version control, virtual environments, caches or earlier bundles.
 
 An executable bundle runs with ``$AIRFLOW_HANDOFF_PYTHON`` (default: ``python3``), which must be able to
 import the SDK. Coordinators do not forward that variable or ``PYTHONPATH``, so set both in ``env``.
@@ -11,18 +14,34 @@ import the SDK. Coordinators do not forward that variable or ``PYTHONPATH``, so 
 
 from __future__ import annotations
 
+import ast
+import io
 import os
+import shutil
 import sys
+import tempfile
+import traceback
+from hashlib import sha256
+from pathlib import Path
+from typing import Callable
+from zipfile import ZIP_DEFLATED, ZipFile, ZipInfo
 
-from airflow_handoff_sdk.loading import MAGIC, load, read_file
+from airflow_handoff_sdk import project
+from airflow_handoff_sdk.loading import FILES_PREFIX, FILES_VERSION, MAGIC, load, load_project, read_file
+from airflow_handoff_sdk.project import ARCHIVE_MANIFEST
+from airflow_handoff_sdk.unpacking import extract_archive
 
-ARCHIVE_MANIFEST = "airflow-metadata.yaml"
 #: The oldest schema with native Dags. Airflow 3.4.0 would refuse a bundle that requires a later one.
 _NATIVE_DAG_SCHEMA = "2026-10-30"
 _LAUNCHER = b"""#!/bin/sh
 exec "${AIRFLOW_HANDOFF_PYTHON:-python3}" -m airflow_handoff_sdk.run "$0" "$@"
 exit 127
 """
+_MAX_LISTED_FILES = 10
+
+
+class PackError(Exception):
+    """Raised with the reason why nothing was packed."""
 
 
 def render_manifest(source: str) -> str:
@@ -55,10 +74,12 @@ def render_manifest(source: str) -> str:
     return "\n".join(lines) + "\n"
 
 
-def pack_executable(source: bytes, metadata: str) -> bytes:
-    """Return the bytes of an executable bundle; the digests of its parts are recorded in it."""
-    from hashlib import sha256
+def pack_executable(source: bytes, metadata: str, files: bytes = b"") -> bytes:
+    """Return the bytes of an executable bundle; the digests of its parts are recorded in it.
 
+    :param files: the header line and the archive of a project with several modules.
+    """
+    program = _LAUNCHER + files
     digest = sha256(source).hexdigest()
     body = f'{metadata}source_sha256: "{digest}"\n'.encode()
     for line in metadata.splitlines():
@@ -67,7 +88,7 @@ def pack_executable(source: bytes, metadata: str) -> bytes:
             body += f"sources:\n  - {{path: {line[17:]}, {region}}}\n".encode()
     body += b"# manifest-sha256: " + sha256(body).hexdigest().encode() + b"\n"
     sizes = b"".join(size.to_bytes(4, "little") for size in (len(source), len(body), 1))
-    return _LAUNCHER + source + body + sizes + sha256(_LAUNCHER).digest() + bytes(12) + MAGIC
+    return program + source + body + sizes + sha256(program).digest() + bytes(12) + MAGIC
 
 
 def pack_script(source: bytes, metadata: str) -> bytes:
@@ -88,24 +109,161 @@ def pack_script(source: bytes, metadata: str) -> bytes:
 
 
 def pack_archive(folder: str, metadata: str) -> bytes:
-    """Return the Python files of a folder, and its manifest, as a zip archive."""
-    import io
-    from zipfile import ZIP_DEFLATED, ZipFile
+    """Return the files of a project, and its manifest, as a zip archive."""
+    files = project.select_files(Path(folder), Path(os.devnull)).files
+    return _build_archive(Path(folder), files, {ARCHIVE_MANIFEST: metadata})
 
+
+def _build_archive(folder: Path, files: list[str], generated: dict[str, str]) -> bytes:
+    """Return a reproducible zip archive of files, and of the texts that are *generated* by name."""
     out = io.BytesIO()
-    # Reproducible builds use timestamps that the zip format cannot represent.
-    with ZipFile(out, "w", ZIP_DEFLATED, strict_timestamps=False) as packed:
-        packed.writestr(ARCHIVE_MANIFEST, metadata)
-        for parent, folders, names in os.walk(folder):
-            folders[:] = sorted(name for name in folders if name != "__pycache__")
-            for name in sorted(names):
-                path = os.path.join(parent, name)
-                packed.write(path, os.path.relpath(path, folder))
+    with ZipFile(out, "w") as packed:
+        for name, text in generated.items():
+            packed.writestr(_describe_member(name, 0o644), text)
+        # Python imports a package without __init__.py only if the archive lists its folder.
+        folders = {f"{parent}/" for file in files for parent in Path(file).parents}
+        for name in sorted(folders - {"./"}):
+            packed.writestr(_describe_member(name, 0o40755), b"")
+        for name in sorted(set(files) - set(generated)):
+            mode = 0o755 if (folder / name).stat().st_mode & 0o100 else 0o644
+            packed.writestr(_describe_member(name, mode), (folder / name).read_bytes())
     return out.getvalue()
 
 
+def _describe_member(name: str, mode: int) -> ZipInfo:
+    member = ZipInfo(name)
+    member.compress_type = ZIP_DEFLATED
+    member.external_attr = mode << 16
+    return member
+
+
+def _pack_folder_as_archive(folder: Path, output: Path, scratch: Path) -> bytes:
+    entry = _find_entry(folder, ("__main__.py", *project.ENTRY_FILES))
+    selection = project.select_files(folder, output)
+    generated = {} if entry == "__main__.py" else {"__main__.py": f"import {Path(entry).stem}\n"}
+    trial = scratch / f"{folder.resolve().name}.pyz"
+    trial.write_bytes(_build_archive(folder, selection.files, generated))
+    _import_tasks(lambda: load(str(trial)), trial, folder / entry)
+    _report_selection(folder, selection)
+    generated[ARCHIVE_MANIFEST] = render_manifest(folder.resolve().name)
+    return _build_archive(folder, selection.files, generated)
+
+
+def _pack_folder_as_executable(folder: Path, output: Path, scratch: Path) -> bytes:
+    """Import a copy of what the bundle will have, as a worker does, and pack it."""
+    entry = _find_entry(folder, project.ENTRY_FILES)
+    source = (folder / entry).read_bytes()
+    tree = ast.parse(source, str(folder / entry))
+    selection = project.select_files(folder, output)
+    if not project.imports_own_modules(tree, entry, selection.files):
+        others = [name for name in selection.files if name != entry]
+        for name in project.find_mentioned_files(tree, others):
+            _report(
+                f"warning: {name} is not packed, because {entry} imports none of the project's modules; read "
+                "it in a second module"
+            )
+        _import_tasks(lambda: load(shutil.copy(str(folder / entry), str(scratch))), scratch, folder / entry)
+        return pack_executable(source, render_manifest(entry))
+    archive = _build_archive(folder, selection.files, {})
+    extract_archive(archive, str(scratch))
+    _import_tasks(lambda: load_project(str(scratch), entry), scratch, folder / entry)
+    _report_selection(folder, selection)
+    header = FILES_PREFIX + f"{FILES_VERSION} {entry} {len(archive)} {sha256(archive).hexdigest()}\n".encode()
+    return pack_executable(source, render_manifest(entry), header + archive)
+
+
+def _pack_file(file: Path, output: Path) -> bytes:
+    _import_tasks(lambda: load(str(file)), Path(os.path.abspath(file.parent)), file)
+    pack = pack_script if output.suffix == ".py" else pack_executable
+    return pack(read_file(str(file)), render_manifest(file.name))
+
+
+def _find_entry(folder: Path, names: tuple[str, ...]) -> str:
+    for name in names:
+        if (folder / name).is_file():
+            return name
+    raise PackError(f"{folder} has none of {', '.join(names)}; add one that imports the tasks")
+
+
+def _import_tasks(load_entry: Callable[[], object], root: Path, entry: Path) -> None:
+    """Register the tasks.
+
+    :param root: where the project's files are imported from, which stands for the folder of *entry*.
+    :raises PackError: if the import fails, or registers no task.
+    """
+    from airflow_handoff_sdk.tasks import REGISTRY
+
+    try:
+        load_entry()
+    except (Exception, SystemExit) as error:
+        raise PackError(_describe_import_error(error, root, entry)) from error
+    if not REGISTRY:
+        raise PackError(
+            f"{entry} registers no task: decorate a function with @task(dag_id, task_id), or call the @dag "
+            "function"
+        )
+
+
+def _describe_import_error(error: BaseException, root: Path, entry: Path) -> str:
+    """Return the exception, and the last line of the project that led to it."""
+    places = [(frame.filename, frame.lineno) for frame in traceback.extract_tb(error.__traceback__)]
+    if isinstance(error, SyntaxError):
+        places.append((error.filename or "", error.lineno))
+    location = str(entry)
+    for file, line in places:
+        if root in Path(file).parents:
+            location = f"{entry.parent / Path(file).relative_to(root)}:{line}"
+    message = f"{location}: {type(error).__name__}: {error.msg if isinstance(error, SyntaxError) else error}"
+    if isinstance(error, ModuleNotFoundError):
+        message += f"; it must be in the project, or be installed for {sys.executable}"
+    return message
+
+
+def _report_selection(folder: Path, selection: project.Selection) -> None:
+    if selection.left_out:
+        _report(f"left out: {_abbreviate_names(selection.left_out)}")
+    ignored = project.find_git_ignored_files(folder, selection.files)
+    if ignored:
+        _report(f"warning: the bundle has files that Git ignores: {_abbreviate_names(ignored)}")
+
+
+def _abbreviate_names(names: list[str]) -> str:
+    rest = len(names) - _MAX_LISTED_FILES
+    return ", ".join(names[:_MAX_LISTED_FILES]) + (f" and {rest} more" if rest > 0 else "")
+
+
+def _report(line: str) -> None:
+    sys.stderr.write(f"{line}\n")
+
+
+def _write_atomically(output: Path, data: bytes) -> None:
+    if output.exists() and not output.is_file():  # Such as /dev/stdout.
+        output.write_bytes(data)
+        return
+    target = output.resolve()
+    target.parent.mkdir(parents=True, exist_ok=True)
+    temporary = target.with_name(f".{target.name}.{os.getpid()}")
+    try:
+        temporary.write_bytes(data)
+        if data.startswith(_LAUNCHER):
+            temporary.chmod(0o755)
+        elif target.exists():
+            shutil.copymode(target, temporary)
+        temporary.replace(target)
+    finally:
+        temporary.unlink(missing_ok=True)
+
+
+def _pack_tasks(tasks: Path, output: Path) -> bytes:
+    if not tasks.is_dir():
+        return _pack_file(tasks, output)
+    pack = _pack_folder_as_archive if output.suffix == ".pyz" else _pack_folder_as_executable
+    with tempfile.TemporaryDirectory() as scratch:
+        return pack(tasks, output, Path(scratch))
+
+
 def main(argv: list[str] | None = None) -> int:
-    """Pack one file."""
+    """Pack one file or folder."""
     import argparse
 
     from airflow_handoff_sdk.tasks import DAGS, REGISTRY
@@ -115,31 +273,26 @@ def main(argv: list[str] | None = None) -> int:
         description=__doc__,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    parser.add_argument("tasks", help="the Python file that registers the tasks, or a folder for a .pyz")
-    parser.add_argument("-o", "--output", required=True, help="where to write the bundle")
+    parser.add_argument("tasks", type=Path, help="the Python file that registers the tasks, or its folder")
+    parser.add_argument("-o", "--output", type=Path, required=True, help="where to write the bundle")
     options = parser.parse_args(argv)
-    if os.path.isdir(options.tasks) != options.output.endswith(".pyz"):
-        parser.error("a folder must be packed as .pyz, and a .pyz requires a folder")
-    load(options.tasks)
-    if not REGISTRY:
-        sys.stderr.write(
-            f"{options.tasks} registers no task: decorate a function with @task(dag_id, task_id), "
-            "or call the @dag function\n"
-        )
+    # The program may change the working directory when it is imported.
+    tasks, output = Path(os.path.abspath(options.tasks)), Path(os.path.abspath(options.output))
+    if not tasks.exists():
+        parser.error(f"{options.tasks} does not exist")
+    if output.suffix == (".py" if tasks.is_dir() else ".pyz"):
+        parser.error("a .py requires a file, and a .pyz requires a folder")
+    try:
+        data = _pack_tasks(tasks, output)
+        _write_atomically(output, data)
+    except SyntaxError as error:
+        _report(f"{error.filename}:{error.lineno}: {type(error).__name__}: {error.msg}")
         return 1
-    metadata = render_manifest(os.path.basename(os.path.normpath(options.tasks)))
-    if os.path.isdir(options.tasks):
-        data = pack_archive(options.tasks, metadata)
-    elif options.output.endswith(".py"):
-        data = pack_script(read_file(options.tasks), metadata)
-    else:
-        data = pack_executable(read_file(options.tasks), metadata)
-    with open(options.output, "wb") as file:
-        file.write(data)
-    if data.startswith(_LAUNCHER):
-        os.chmod(options.output, 0o755)
-    if DAGS and os.path.splitext(options.output)[1]:
-        sys.stderr.write(f"warning: Airflow ignores Dags in {options.output}, because it has an extension\n")
+    except (PackError, OSError, ValueError) as error:
+        _report(str(error))
+        return 1
+    if DAGS and output.suffix:
+        _report(f"warning: Airflow ignores Dags in {options.output}, because it has an extension")
     sys.stdout.write(f"{options.output}: {len(data)} bytes, {len(REGISTRY)} tasks\n")
     return 0
 

@@ -1,0 +1,184 @@
+"""Bundles of projects with several files."""
+
+import io
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import unittest
+import zipfile
+from pathlib import Path
+
+SDK = str(Path(__file__).resolve().parents[1] / "src")
+TASKS = """
+from airflow_handoff_sdk import task
+
+@task("shop", "price")
+def price():
+    from shop import rates
+    return rates.read_rate()
+"""
+RATES = """
+import pkgutil
+from tasks import price
+
+def read_rate():
+    return "first " + pkgutil.get_data("shop", "rate.txt").decode()
+"""
+#: Loads a bundle as a task process does, and calls the task once it has read a line.
+START = """
+import sys
+from airflow_handoff_sdk.loading import load
+load(sys.argv[1])
+print("started", flush=True)
+sys.stdin.readline()
+from shop import rates
+print(rates.read_rate())
+"""
+PRIVATE_FILES = (
+    ".env",
+    "shop/.env.local",
+    ".git/config",
+    "env/pyvenv.cfg",
+    "env/lib.py",
+    ".mypy_cache/a.json",
+)
+
+
+class ProjectTest(unittest.TestCase):
+    """Each test has a project, and a cache that starts empty."""
+
+    def setUp(self):
+        """Write the project."""
+        self.root = Path(tempfile.mkdtemp())
+        self.addCleanup(shutil.rmtree, self.root)
+        self.project = self.root / "project"
+        self.cache = self.root / "cache" / "airflow-handoff" / "python"
+        self.env = {"PATH": os.environ["PATH"], "PYTHONPATH": SDK, "XDG_CACHE_HOME": str(self.root / "cache")}
+        files = {"tasks.py": TASKS, "shop/__init__.py": "", "shop/rates.py": RATES, "shop/rate.txt": "1.5"}
+        for name, text in files.items():
+            self.write(name, text)
+
+    def write(self, name, text):
+        """Write a file of the project."""
+        (self.project / name).parent.mkdir(parents=True, exist_ok=True)
+        (self.project / name).write_text(text, encoding="utf-8")
+
+    def pack(self, name, code=0, tasks=""):
+        """Pack the project into its folder ``bundles``, and return the bundle and the messages."""
+        bundle = self.project / "bundles" / name
+        command = [sys.executable, "-m", "airflow_handoff_sdk.pack", self.project / tasks, "-o", bundle]
+        done = subprocess.run(
+            command, env=self.env, cwd=self.root, capture_output=True, text=True, check=False
+        )
+        self.assertEqual(done.returncode, code, done.stderr)
+        return bundle, done.stderr
+
+    def start(self, bundle):
+        """Start a process that has loaded the bundle."""
+        command = [sys.executable, "-c", START, bundle]
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+        process = subprocess.Popen(command, env=self.env, cwd=self.root, text=True, **pipes)
+        self.addCleanup(process.kill)
+        return process
+
+    def finish(self, process):
+        """Return what the task returns."""
+        return process.communicate("\n", timeout=60)[0].splitlines()[-1]
+
+    def test_bundle_has_no_private_files_and_is_reproducible(self):
+        """Packing again does not add the earlier bundles."""
+        for name in (*PRIVATE_FILES, "generated.py"):
+            self.write(name, "secret = 1")
+        self.write(".gitignore", "generated.py\n.env\n")
+        (self.project / "settings").symlink_to(".env")
+        (self.project / "loop").symlink_to(".")
+        for name in ("shop", "shop.pyz"):
+            first = self.pack(name)[0].read_bytes()
+            bundle, messages = self.pack(name)
+            self.assertEqual(bundle.read_bytes(), first)
+            names = set(zipfile.ZipFile(io.BytesIO(first)).namelist()) - {
+                "__main__.py",
+                "airflow-metadata.yaml",
+            }
+            expected = {"shop/", "shop/__init__.py", "shop/rates.py", "shop/rate.txt", "tasks.py"}
+            self.assertEqual(names, expected | {".gitignore", "generated.py"})
+            self.assertIn("left out: .env, .git/", messages)
+            self.assertIn("Git ignores: generated.py\n", messages)
+            self.assertEqual(self.finish(self.start(bundle)), "first 1.5")
+
+    def test_project_without_own_imports_is_one_file(self):
+        """A data file that it names gets a warning."""
+        self.write("tasks.py", TASKS.replace("from shop import rates", "open('shop/rate.txt')"))
+        bundle, messages = self.pack("shop")
+        self.assertEqual(bundle.read_bytes(), self.pack("file", tasks="tasks.py")[0].read_bytes())
+        self.assertIn("shop/rate.txt is not packed", messages)
+
+    def test_other_layouts_and_imports_are_packed(self):
+        """The package is in src/, or is a link, and its name is computed."""
+        self.write("tasks.py", TASKS.replace("from shop import rates", "rates = __import__('sh' + 'op')"))
+        (self.project / "src").mkdir()
+        (self.project / "shop").rename(self.project / "src" / "shop")
+        self.assertEqual(self.finish(self.start(self.pack("shop")[0])), "first 1.5")
+        (self.project / "src" / "shop").rename(self.root / "common")
+        (self.project / "shop").symlink_to(self.root / "common")
+        self.assertEqual(self.finish(self.start(self.pack("shop")[0])), "first 1.5")
+
+    def test_task_keeps_its_code_when_the_bundle_is_replaced(self):
+        """It is overwritten in place, as by cp."""
+        for name in ("shop", "shop.pyz"):
+            self.write("shop/rates.py", RATES)
+            bundle = self.pack(name)[0]
+            running = self.start(bundle)
+            self.assertEqual(running.stdout.readline(), "started\n")
+            self.write("shop/rates.py", RATES.replace("first", "another"))
+            bundle.write_bytes(self.pack(f"new-{name}")[0].read_bytes())
+            self.assertEqual(self.finish(self.start(bundle)), "another 1.5")
+            self.assertEqual(self.finish(running), "first 1.5")
+
+    def test_cache_keeps_only_the_versions_in_use(self):
+        """A task can run for longer than an unused version is kept."""
+        running = self.start(self.pack("shop")[0])
+        running.stdout.readline()
+        for rate in ("2", "3"):
+            for index in self.cache.glob("*/index"):
+                os.utime(index, (0, 0))
+            self.write("shop/rate.txt", rate)
+            self.assertEqual(self.finish(self.start(self.pack("shop")[0])), f"first {rate}")
+        self.assertEqual(len(list(self.cache.iterdir())), 2)
+        self.assertEqual(self.finish(running), "first 1.5")
+
+    def test_concurrent_tasks_create_and_repair_the_cache(self):
+        """A cleaner of temporary files removes single files."""
+        bundle = self.pack("shop")[0]
+        for _ in range(2):
+            processes = [self.start(bundle) for _ in range(4)]
+            self.assertEqual([self.finish(process) for process in processes], ["first 1.5"] * 4)
+            (data_file,) = self.cache.glob("*/files/shop/rate.txt")
+            data_file.unlink()
+
+    def test_cache_of_other_users_is_not_used(self):
+        """The temporary directory is used instead."""
+        self.cache.mkdir(parents=True)
+        self.cache.chmod(0o777)
+        self.env["TMPDIR"] = str(self.root)
+        self.assertEqual(self.finish(self.start(self.pack("shop")[0])), "first 1.5")
+        self.assertEqual(list(self.cache.iterdir()), [])
+
+    def test_failure_names_its_line_and_keeps_the_bundle(self):
+        """There is no traceback."""
+        self.write("tasks.py", "import shop.broken\n" + TASKS)
+        for name in ("shop", "shop.pyz"):
+            self.write("shop/broken.py", "")
+            earlier = self.pack(name)[0].read_bytes()
+            for source, cause in (("import absent", "ModuleNotFoundError"), ("def (", "SyntaxError")):
+                self.write("shop/broken.py", f"\n{source}\n")
+                bundle, messages = self.pack(name, code=1)
+                (line,) = messages.splitlines()
+                self.assertIn(f"{self.project}/shop/broken.py:2: {cause}", line)
+                self.assertEqual(bundle.read_bytes(), earlier)
+
+
+if __name__ == "__main__":
+    unittest.main()
