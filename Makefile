@@ -304,11 +304,11 @@ coverage: $(DEV_ENV) ## Measure the coverage of CI's unit and in-process tests
 model-long: $(FAB_ENV) ## Run generated histories with a new seed for an hour (ARGS="--help")
 	@$(FAB_BIN)/python -m tests.model.generated $(ARGS)
 
+model-retries: $(FAB_ENV) ## Run histories in which a retry meets a changed world (ARGS="--help")
+	@$(FAB_BIN)/python -m tests.model.retries $(ARGS)
+
 compare: $(FAB_ENV) ## Compare with the standard provider (ARGS="--minutes 30 --seed 7")
 	@$(FAB_BIN)/python -m tests.model.reference $(ARGS)
-
-model-edits: $(FAB_ENV) ## Run histories that edit the Dag during a run (ARGS="--minutes 20")
-	@$(FAB_BIN)/python -m tests.model.generated.edits $(ARGS)
 
 model-mutations: $(FAB_ENV) ## Report which deliberate bugs the tests find (ARGS="--help")
 	@$(FAB_BIN)/python scripts/mutations.py $(ARGS)
@@ -316,7 +316,7 @@ model-mutations: $(FAB_ENV) ## Report which deliberate bugs the tests find (ARGS
 chaos: $(DEV_ENV) ## Kill components at random while requests run (ARGS="--help")
 	@$(BIN)/python -m tests.chaos $(ARGS)
 
-.PHONY: patch-releases test-newest test-language coverage model-long compare model-edits model-mutations chaos
+.PHONY: patch-releases test-newest test-language coverage model-long model-retries compare model-mutations chaos
 
 # -- Documentation and benchmarks
 

@@ -28,7 +28,7 @@ def stall_task(history, ti):
     wake(history, ti)
     history.airflow.schedule(history.dag_id)
     is_woken = _read_state(history, ti) == "scheduled"
-    with _keep_from_starting(history, ti, obstacle), _give_up_at_once():
+    with _keep_from_starting(history, ti, obstacle), give_up_at_once():
         for _ in range(choose.choice((1, 1, 2))):
             yes = choose.random() < 0.3
             users = history.eligible(ti, yes) if choose.random() < 0.85 else ()
@@ -134,7 +134,7 @@ def _keep_from_starting(history, ti, obstacle):
 
 
 @contextlib.contextmanager
-def _give_up_at_once():
+def give_up_at_once():
     """A delayed answer gets 425 without waiting, and its ticket expires. That uses the database's clock."""
     with (
         mock.patch(f"{_SERVICES}.answer.AnswerService.max_wait", 0),

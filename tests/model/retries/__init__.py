@@ -1,0 +1,1 @@
+"""Generated histories in which everything that a retry evaluates can change."""
