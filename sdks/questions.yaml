@@ -53,6 +53,27 @@ item-is-inserted-strict:
   used: []
   error: body
 
+# A loop asks again until the count is acceptable. Each run shows the current count at every position.
+check-again: &check
+  runs: [[5 invalid], [0 invalid, 0 invalid], [0 invalid, 0 invalid]]
+  strict: false
+  used: [0 invalid, 0 invalid]
+check-again-with-a-count-that-returns:
+  runs:
+    - [5 invalid]
+    - [3 invalid, 3 invalid]
+    - [5 invalid, 5 invalid, 5 invalid]
+    - [3 invalid, 3 invalid, 3 invalid]
+  strict: false
+  used: [3 invalid, 3 invalid, 3 invalid]
+# By default it could be a list whose first item was paid elsewhere.
+check-again-needs-allowed-changes: {<<: *check, strict: null, used: [], reports: 1, error: question 2}
+twins-do-not-excuse-a-shift:
+  runs: [[A, A, B], [A, A, B], [A, A, B], [A, B]]
+  strict: false
+  used: [A]
+  error: question 3
+
 amount-changes: &amount
   runs: [[42 EUR], [4200 EUR]]
   used: [4200 EUR]

@@ -32,9 +32,10 @@ type Context struct {
 	dag                  *Dag // nil unless the task belongs to a native Dag
 	resumed              *resumption
 	effects              *effects
-	answers              []any // the answers that this try has received
-	replayedCount        int   // how many of them have been replayed
-	questionError        error // set if a changed question must fail the task, even if the function continues
+	answers              []any    // the answers that this try has received
+	replayedCount        int      // how many of them have been replayed
+	shownDigests         []string // the digest that each of those has had in this process
+	questionError        error    // set if a changed question must fail the task, even if the function continues
 }
 
 // effects accumulates what the task has emitted and skipped.

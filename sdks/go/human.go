@@ -64,6 +64,7 @@ func (c *Context) askQuestion(question Question, allowsRewording bool) (Answer, 
 	if c.replayedCount < len(c.answers) {
 		recorded, _ := c.answers[c.replayedCount].(object)
 		c.replayedCount++
+		c.shownDigests = append(c.shownDigests, computeDigest(question))
 		if err := c.checkQuestion(recorded, question, allowsRewording); err != nil {
 			return Answer{}, err
 		}
@@ -84,7 +85,7 @@ func (c *Context) askQuestion(question Question, allowsRewording bool) (Answer, 
 		return Answer{}, err
 	}
 	message := messages.AwaitInputTask{NextMethod: askMethod, Timeout: formatTimeout(question.Timeout),
-		NextKwargs: object{answersKey: c.answers, subjectKey: question.Subject, contentKey: describeContent(question)}}
+		NextKwargs: object{answersKey: c.answers, subjectKey: question.Subject, contentKey: c.describeContent(question)}}
 	if c.resumed != nil {
 		message.NextKwargs[resumeKey] = c.resumed
 	}

@@ -30,9 +30,26 @@ func readAnswers(tiContext messages.TIRunContext) []any {
 	return append(earlierAnswers, latest)
 }
 
-// describeContent returns the record of what a question shows.
-func describeContent(question Question) object {
-	return object{"digest": computeDigest(question), "options": question.Options}
+// describeContent returns the record of what a new question shows, with the replayed questions that show the same.
+func (c *Context) describeContent(question Question) object {
+	digest := computeDigest(question)
+	content := object{"digest": digest, "options": question.Options}
+	var twins []int
+	for index, shown := range c.shownDigests {
+		if shown == digest {
+			twins = append(twins, index+1)
+		}
+	}
+	if len(twins) > 0 {
+		content["twins"] = twins
+	}
+	return content
+}
+
+// areTwins reports whether two questions showed the same when the later one was asked, as in a loop.
+func (c *Context) areTwins(first, second int) bool {
+	twins, _ := getContent(c.answers[max(first, second)-1])["twins"].([]any)
+	return slices.Contains(twins, any(int64(min(first, second))))
 }
 
 // computeDigest returns the same digest as the other SDKs.
@@ -62,8 +79,9 @@ func (c *Context) checkQuestion(recorded object, question Question, allowsReword
 		return nil
 	}
 	heading := fmt.Sprintf("Question %d (%q) changed after it was asked", c.replayedCount, recorded["subject"])
+	allowsChanges := question.AllowChanges && !question.Strict
 	for index, other := range c.answers {
-		if getContent(other)["digest"] == digest {
+		if getContent(other)["digest"] == digest && !(allowsChanges && c.areTwins(c.replayedCount, index+1)) {
 			c.questionError = Fail(fmt.Sprintf("%s: it now equals question %d, which would get the wrong answer. %s",
 				heading, index+1, changeRemedy))
 			return c.questionError

@@ -28,6 +28,8 @@ pub(crate) struct Comparison {
 pub(crate) struct Replay {
     answers: Vec<Value>,
     used: usize,
+    /// The digest that each replayed question has had in this process.
+    shown_digests: Vec<String>,
     /// Set if a changed question must fail the task, even if the function continues.
     failure: Option<String>,
 }
@@ -72,6 +74,7 @@ impl Replay {
         }
         let event = answer.get("event").cloned().unwrap_or_default();
         self.used += 1;
+        self.shown_digests.push(compute_digest(question));
         self.check_content(index, question, comparison.strict)?;
         Ok(Some(event))
     }
@@ -90,7 +93,11 @@ impl Replay {
         }
         let heading =
             format!("Question {} ({:?}) changed after it was asked", index + 1, get_subject(answer));
-        if let Some(other_index) = self.answers.iter().position(has_same_digest) {
+        let has_moved_from = |other_index: &usize| {
+            let is_repeated = strict == Some(false) && self.are_twins(index, *other_index);
+            has_same_digest(&self.answers[*other_index]) && !is_repeated
+        };
+        if let Some(other_index) = (0..self.answers.len()).find(has_moved_from) {
             self.failure = Some(format!(
                 "{heading}: it now equals question {}, which would get the wrong answer. {REMEDY}",
                 other_index + 1
@@ -114,6 +121,26 @@ impl Replay {
         Ok(())
     }
 
+    /// Returns whether two questions showed the same when the later one was asked, as in a loop.
+    fn are_twins(&self, first_index: usize, second_index: usize) -> bool {
+        let later_answer = &self.answers[first_index.max(second_index)];
+        let twins = get_content_field(later_answer, "twins").and_then(Value::as_array).unwrap_or_default();
+        twins.contains(&to_position(first_index.min(second_index)))
+    }
+
+    /// Returns the record of what a new question shows, with the replayed questions that show the same.
+    fn describe_new_content(&self, question: &CreateHITLDetailPayload) -> Value {
+        let digest = compute_digest(question);
+        let shown = self.shown_digests.iter().enumerate();
+        let twins: Vec<Value> =
+            shown.filter(|(_, other)| **other == digest).map(|(index, _)| to_position(index)).collect();
+        let mut content = describe_content(question);
+        if let (Value::Map(entries), false) = (&mut content, twins.is_empty()) {
+            entries.push(("twins".into(), Value::Array(twins)));
+        }
+        content
+    }
+
     /// Returns the `next_kwargs` for a new question.
     ///
     /// `resumed` is the name and arguments of the resume function that is asking, if any.
@@ -126,7 +153,7 @@ impl Replay {
         let mut next_kwargs = BTreeMap::from([
             (ANSWERS.to_owned(), answers),
             (SUBJECT.into(), question.subject.as_str().into()),
-            (CONTENT.into(), describe_content(question)),
+            (CONTENT.into(), self.describe_new_content(question)),
         ]);
         if let Some((name, kwargs)) = resumed.filter(|(name, _)| *name != ASK_METHOD) {
             next_kwargs.insert(RESUME.into(), [("name", name.into()), ("kwargs", kwargs.clone())].into());
@@ -135,16 +162,26 @@ impl Replay {
     }
 }
 
-/// Returns the record of what a question shows. Every SDK computes the same digest.
+/// Questions are numbered from 1.
+fn to_position(index: usize) -> Value {
+    Value::from(i64::try_from(index + 1).unwrap_or(i64::MAX))
+}
+
+/// Returns the record of what a question shows.
 fn describe_content(question: &CreateHITLDetailPayload) -> Value {
+    let options = question.options.iter().map(|option| Value::from(option.as_str())).collect();
+    [("digest", compute_digest(question).into()), ("options", Value::Array(options))].into()
+}
+
+/// Returns the same digest as the other SDKs.
+fn compute_digest(question: &CreateHITLDetailPayload) -> String {
     let options = question.options.iter().map(String::as_str);
     let texts = [question.subject.as_str(), question.body.as_deref().unwrap_or_default()];
     let mut hasher = Sha256::new();
-    for part in texts.into_iter().chain(options.clone()) {
+    for part in texts.into_iter().chain(options) {
         hasher.update(format!("{}:{part}", part.len()));
     }
-    let digest = format!("v1:{:x}", hasher.finalize());
-    [("digest", digest.into()), ("options", Value::Array(options.map(Value::from).collect()))].into()
+    format!("v1:{:x}", hasher.finalize())
 }
 
 /// Returns `None` for an answer that an earlier release recorded.

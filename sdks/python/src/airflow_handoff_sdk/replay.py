@@ -37,6 +37,8 @@ class Replay:
     def __init__(self, next_method: str | None, next_kwargs: Any) -> None:
         self.answers: list[dict[str, Any]] = []
         self.used = 0
+        #: The digest that each replayed question has had in this process.
+        self.shown_digests: list[str] = []
         #: Set if a changed question must fail the task, even if the function continues.
         self.failure: Fail | None = None
         #: The name and arguments of the resume function that asked, if any.
@@ -62,6 +64,7 @@ class Replay:
                 f"must ask the same questions in the same order each time it runs. {_REMEDY}"
             )
         self.used += 1
+        self.shown_digests.append(content["digest"])
         self._check_content(answer, content, strict)
         return answer["event"]  # type: ignore[no-any-return]
 
@@ -71,7 +74,8 @@ class Replay:
             return
         heading = f"Question {self.used} ({answer['subject']!r}) changed after it was asked"
         for position, other in enumerate(self.answers, start=1):
-            if (other.get("content") or {}).get("digest") == content["digest"]:
+            has_same_content = (other.get("content") or {}).get("digest") == content["digest"]
+            if has_same_content and not (strict is False and self._are_twins(self.used, position)):
                 self.failure = Fail(
                     f"{heading}: it now equals question {position}, which would get the wrong answer. "
                     f"{_REMEDY}"
@@ -91,6 +95,11 @@ class Replay:
                 _REMEDY,
             )
 
+    def _are_twins(self, first: int, second: int) -> bool:
+        """Return whether two questions showed the same when the later one was asked, as in a loop."""
+        later_content = self.answers[max(first, second) - 1].get("content") or {}
+        return min(first, second) in later_content.get("twins", ())
+
     def build_resume_kwargs(
         self, subject: str, content: dict[str, Any], method: str | None, kwargs: dict[str, Any] | None
     ) -> dict[str, Any]:
@@ -98,6 +107,10 @@ class Replay:
 
         :param method: the resume function that is running with ``kwargs``, if any.
         """
+        shown = enumerate(self.shown_digests, start=1)
+        twins = [position for position, digest in shown if digest == content["digest"]]
+        if twins:
+            content = {**content, "twins": twins}
         state: dict[str, Any] = {_ANSWERS: self.answers, _SUBJECT: subject, _CONTENT: content}
         if method is not None and method != ASK_METHOD:
             state[_RESUME] = {"name": method, "kwargs": kwargs or {}}
