@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import timedelta
+from functools import partial
 
 import pytest
 from airflow.sdk import DAG, task
@@ -117,3 +118,47 @@ def test_retry_uses_the_state_store_or_fails(airflow, request, problem):
     assert run.advance(kill_after=1)
     assert len(charges) == 1
     assert (run.state() != "failed") == HAS_STATE_STORE
+
+
+class Unprintable:
+    def __str__(self):
+        raise RuntimeError("no text")
+
+
+def build_awkward_results():
+    """Return values that Pydantic, Airflow's serializer or a database refuses."""
+    cycle = {"id": 17}
+    cycle["self"] = cycle
+    deep = []
+    for _ in range(5_000):
+        deep = [deep]
+    texts = ["nul \0", "half \ud800", float("inf"), 1e22, 2**70, {"__classname__": "a"}, {"__type": "b"}]
+    return [cycle, deep, 10**5_000, Unprintable(), (1 / 0 for _ in "x"), texts]
+
+
+@pytest.mark.compat
+@pytest.mark.sql
+def test_any_result_is_stored_in_some_form(airflow):
+    run, calls, results = Run(airflow, APPROVAL), [], []
+
+    def pay(number):
+        calls.append(number)
+        return build_awkward_results()[number]
+
+    with DAG(run.dag_id) as dag:
+
+        @task.asking(task_id="ask", retries=2, retry_delay=timedelta(0))
+        def settle():
+            results.append([once(f"pay {number}", partial(pay, number)) for number in range(6)])
+            ask("Done?", options=["Approve"])
+            if len(results) == 2:
+                raise ConnectionError
+
+        settle()
+    airflow.deploy(dag)
+    run.advance()
+    run.answer("ada")
+    run.advance()
+    assert (run.state(), calls) == ("success", list(range(6)))
+    assert results == [results[0]] * 3
+    assert (results[0][0]["id"], results[0][5]) == (17, build_awkward_results()[5])

@@ -29,6 +29,8 @@ def test_listed_delegations_are_those_that_apply(airflow, monkeypatch):
     assert delegations(run) == []
     assert run.answer("dan").status_code == 403
     run.clear()
-    run.advance()  # The task reads the outdated copy.
+    airflow.emails.clear()
+    run.advance()
+    assert [bool(run.links(user)) for user in ("ada", "dan")] == [True, False]
     for channel in ("rest", "airflow"):
         assert run.answer("dan", channel=channel).status_code == 403

@@ -7,13 +7,14 @@ reads return nothing and pushes store an ordinary XCom.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable, Mapping
 from typing import Any, TypedDict
 
 from airflow_handoff._schema.keys import Call, XCom
 from airflow_handoff.compat import comms
 from airflow_handoff.hitl.delivery.encoding import encode_json
-from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.hitl.question import Respondent, find_json_problems
 
 #: The IDs are sent in an XCom key, which is part of a URL.
 _MAX_IDS_PER_CALL = 50
@@ -48,9 +49,11 @@ class UnprocessedAnswers(TypedDict, total=False):
     tickets: int
     #: Whether the HITL row has a user's answer.
     is_in_row: bool
+    #: What has happened to the task's requests, without form values. Before 0.8, only the next two are sent.
+    events: list[dict[str, Any]]
     #: The users who sent an answer to the current question in time, and have had none saved.
     turned_away: list[str]
-    #: The users who rejected an earlier attempt, or were turned away from it.
+    #: The users whose objection to an earlier attempt stops the timeout.
     earlier_objectors: list[str]
 
 
@@ -126,19 +129,40 @@ def fetch_role_members(ti: Any, role: str) -> list[dict[str, str]]:
     return _fetch_list(ti, Call.ROLE_MEMBERS + encode_json(role))
 
 
-def fetch_answers(context: Mapping[str, Any], retries: int | None) -> list[Any]:
-    """Return the answers that were accepted since the last clear, oldest first."""
-    return _fetch_since_clear(context, Call.ANSWERS, retries)
+def fetch_past_events(context: Mapping[str, Any], retries: int | None, *, with_cleared: bool) -> list[Any]:
+    """Return what has happened to the task's requests, oldest first.
+
+    :param with_cleared: Whether the events before the last clear are needed. Otherwise they may be missing.
+    """
+    ti = context["ti"]
+    cleared_try_number = find_last_cleared_try(ti, retries)
+    if not with_cleared and _is_first_start_since(context, cleared_try_number):
+        return []
+    if reply := comms.pull_from_database(ti, f"{Call.PAST_EVENTS}{cleared_try_number}"):
+        return list(reply["events"])
+    return _fetch_list(ti, f"{Call.ANSWERS}{cleared_try_number}")
+
+
+def fetch_delegations(ti: Any) -> Mapping[str, str | None] | None:
+    """Return the ``value`` of the delegations' Variable as the API server reads it, if it has the plugin."""
+    reply: Mapping[str, str | None] | None = comms.pull_from_database(ti, Call.DELEGATIONS)
+    return reply
 
 
 def fetch_once_results(context: Mapping[str, Any], retries: int | None) -> list[Any]:
     """Return the results of ``once()`` that the audit log has since the last clear."""
-    return _fetch_since_clear(context, Call.ONCE_RESULTS, retries)
+    cleared_try_number = find_last_cleared_try(context["ti"], retries)
+    if _is_first_start_since(context, cleared_try_number):
+        return []
+    return _fetch_list(context["ti"], f"{Call.ONCE_RESULTS}{cleared_try_number}")
 
 
 def record_once_result(ti: Any, name: str, value: Any) -> None:
     """Store a result of ``once()`` in the audit log. This also succeeds without the plugin."""
-    comms.push_to_database(ti, XCom.ONCE, {"name": name, "value": value})
+    entry = {"name": name, "value": value}
+    # Airflow also stores the XCom, which a database may refuse. API servers before 0.8 cannot read the text.
+    is_storable = not find_json_problems(entry)
+    comms.push_to_database(ti, XCom.ONCE, entry if is_storable else json.dumps(entry))
 
 
 def fetch_reassignments(ti: Any) -> list[Any]:
@@ -185,12 +209,8 @@ def fetch_mutated_cleared_try(ti: Any) -> int | None:
     return attempts.get("last_cleared_try") if attempts else None
 
 
-def _fetch_since_clear(context: Mapping[str, Any], prefix: str, retries: int | None) -> list[Any]:
-    ti = context["ti"]
-    cleared_try_number = find_last_cleared_try(ti, retries)
-    if ti.try_number <= cleared_try_number + 1 and not context.get("task_reschedule_count"):
-        return []
-    return _fetch_list(ti, f"{prefix}{cleared_try_number}")
+def _is_first_start_since(context: Mapping[str, Any], try_number: int) -> bool:
+    return context["ti"].try_number <= try_number + 1 and not context.get("task_reschedule_count")
 
 
 def _fetch_list(ti: Any, key: str) -> list[Any]:

@@ -44,7 +44,11 @@ def compute_result(name: str, function: Callable[[], Any]) -> Any:
     if inspect.iscoroutine(value):
         value = _run_coroutine(name, value)
     lost_types: set[str] = set()
-    result = _convert_to_json(value, lost_types)
+    try:
+        text = json.dumps(_convert_to_json(value, lost_types, enclosing=()))
+    except Exception:  # For example, it is nested too deeply, or is an integer with thousands of digits.
+        lost_types.add(type(value).__name__)
+        text = json.dumps(_convert_to_text(value))
     if lost_types:
         log.warning(
             "once(%r) cannot store a value of type %s, and returns its text instead. To use the result, "
@@ -52,7 +56,7 @@ def compute_result(name: str, function: Callable[[], Any]) -> Any:
             name,
             " or ".join(sorted(lost_types)),
         )
-    return json.loads(json.dumps(result), parse_constant=_parse_special_float)
+    return json.loads(text, parse_constant=_parse_special_float)
 
 
 def _parse_special_float(name: str) -> float | None:
@@ -60,21 +64,35 @@ def _parse_special_float(name: str) -> float | None:
     return None if name == "NaN" else float(name)
 
 
-def _convert_to_json(value: object, lost_types: set[str]) -> Any:
-    """Convert a value, and collect the types of the parts that become text."""
+def _convert_to_text(value: object) -> str:
+    try:
+        return str(value)
+    except Exception:
+        return f"<{type(value).__name__}>"
+
+
+def _convert_to_json(value: object, lost_types: set[str], enclosing: tuple[int, ...]) -> Any:
+    """Convert a value, and collect the types of the parts that become text.
+
+    :param enclosing: The IDs of the containers around it, among which it is if it refers to itself.
+    """
 
     def convert_other(part: Any) -> Any:
         if type(part).__module__ == "numpy" and hasattr(part, "tolist") and part.dtype.kind in "biuf":
             return part.tolist()  # The text "False" would be true.
         lost_types.add(type(part).__name__)
-        return str(part)
+        return _convert_to_text(part)
 
-    with contextlib.suppress(TypeError, UnicodeError):  # Pydantic raises these for NaT and binary data.
+    if id(value) in enclosing:
+        return convert_other(value)
+    # Pydantic raises for NaT, binary data and cycles, and so can a custom serializer or an iterator.
+    with contextlib.suppress(Exception):
         return to_jsonable_python(value, fallback=convert_other)
+    enclosing = (*enclosing, id(value))
     if isinstance(value, Mapping):
-        return {str(key): _convert_to_json(item, lost_types) for key, item in value.items()}
+        return {str(key): _convert_to_json(item, lost_types, enclosing) for key, item in value.items()}
     if isinstance(value, (list, tuple)):
-        return [_convert_to_json(item, lost_types) for item in value]
+        return [_convert_to_json(item, lost_types, enclosing) for item in value]
     return None if type(value).__name__ == "NaTType" else convert_other(value)
 
 

@@ -86,6 +86,15 @@ def create_state(request_args: RequestArguments, context: Context, *, is_new_req
     return state.replace_question(question)  # This also computes the digest.
 
 
+def assign_users(state: RequestState, request_args: RequestArguments, context: Context) -> RequestState:
+    """Resolve the policy of a request that ``approve_if`` would have decided, so that it can open."""
+    _check_restrictions(request_args)
+    rules = _resolve_rules(request_args, context, is_new_request=True)
+    _warn_without_start_check(context)
+    question = state.question.model_copy(update={"assigned_users": rules.everyone})
+    return state.model_copy(update={"policy": rules, "question": question})
+
+
 def _list_distinct_users(assigned_users: object) -> tuple[Respondent, ...]:
     if not (users := assignees.parse_users(assigned_users)):
         return ()

@@ -1,159 +1,239 @@
-"""Recover answers that were accepted but never processed, so that users are not asked twice.
+"""Continue a request from what earlier attempts leave in force. ``hitl/recovery.py`` has the rules.
 
-Airflow clears a task's resume kwargs when it fails, or when it is rescheduled because its Dag was missing or
-slow to load. The API server plugin then returns the answers from the audit log. Recovery requires the plugin.
+Recovery requires the plugin. A first attempt never loads this module.
 """
 
 from __future__ import annotations
 
-import re
-from dataclasses import dataclass, replace
-from datetime import datetime, timedelta, timezone
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any, NoReturn, Protocol
 
-from airflow_handoff.hitl.digest import V2_PREFIX
-from airflow_handoff.hitl.question import COMMENT, Answer, Respondent
-from airflow_handoff.hitl.state import Delegation, RequestState
+from airflow.sdk.timezone import utcnow
+
+from airflow_handoff._airflow import plugin_calls
+from airflow_handoff.hitl import timeouts, transitions
+from airflow_handoff.hitl.approvers import join_with_and
+from airflow_handoff.hitl.past_events import PastEvent, parse_past_event
+from airflow_handoff.hitl.question import APPROVE, REJECT, Answer, Respondent
+from airflow_handoff.hitl.question_parts import get_default_values
+from airflow_handoff.hitl.recovery import assess_past_events, describe_overruled_users, list_user_names
+from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import Accepted
-from airflow_handoff.hitl.verdict import Counted, evaluate_event
+from airflow_handoff.hitl.verdict import Approved, Counted, Rejected, Revised
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from airflow.sdk import Context
+
+    from airflow_handoff._request.definition import RequestArguments
+    from airflow_handoff._request.outcomes import DecidedRequest
+    from airflow_handoff.hitl.recovery import Call
+
+#: What a timeout has chosen, for the outcomes that imply it.
+_OPTIONS_BY_OUTCOME = {"approved": (APPROVE,), "auto_approved": (APPROVE,), "rejected": (REJECT,)}
 
 
-#: A delegation's end time is exclusive, so it must be later than the answer.
-_DELEGATION_MARGIN = timedelta(seconds=1)
-#: The voting progress, if any, is appended to the row's body as one bold line that starts with a number.
-_PROGRESS_LINE = re.compile(r"((\n\n)?\*\*\d.*\*\*)?")
+class Runner(Protocol):
+    """What recovery needs from ``RequestRunner``."""
 
-
-@dataclass(frozen=True)
-class RecoveredAnswer:
-    """An answer that was accepted before this process started.
-
-    :param level: The escalation level at the time.
-    :param is_in_row: Whether the HITL row still has this answer. False if the task reopened the request.
-    :param on_behalf_of: The delegator, even if the delegation has since ended.
-    :param row_question: The subject, body and options that were answered, if there is no digest.
-    """
-
-    answer: Answer
-    level: int = 0
-    is_in_row: bool = False
-    on_behalf_of: Respondent | None = None
-    row_question: Mapping[str, Any] | None = None
+    arguments: RequestArguments
+    context: Context
+    log: Any
+    call: Call | None
 
     @property
-    def event(self) -> dict[str, Any]:
-        """The event with which Airflow would have resumed the task."""
-        answer = self.answer
-        params_input = dict(answer.params_input)
-        if answer.comment is not None:
-            params_input[COMMENT] = answer.comment
-        return {
-            "chosen_options": list(answer.chosen_options),
-            "params_input": params_input,
-            "responded_at": answer.responded_at,
-            "responded_by_user": answer.respondent.model_dump() if answer.respondent else None,
-            "timedout": False,
-        }
+    def past_events(self) -> Sequence[PastEvent]:
+        """What has happened before this process started."""
 
-    @property
-    def identifies_question(self) -> bool:
-        """Whether it is known what was answered. Otherwise the answer matches every question."""
-        return self.answer.digest is not None or self.row_question is not None
+    def find_answer_errors(self, state: RequestState, answer: Answer) -> Sequence[str]:
+        """Run the checks that only the task can make."""
 
-    def restore_digest(self, logged_answers: Iterable[Answer]) -> RecoveredAnswer:
-        """Return this answer with its digest from the audit log, if exactly one entry there is the same."""
-        matches = [logged for logged in logged_answers if _is_same_answer(logged, self.answer)]
-        if self.identifies_question or len(matches) != 1:
-            return self
-        return replace(self, answer=self.answer.model_copy(update={"digest": matches[0].digest}))
+    def replay_event(self, state: RequestState, event: dict[str, Any]) -> Any:
+        """Process an event as if Airflow had resumed the task with it."""
 
-    def serialize(self) -> dict[str, Any]:
-        """Serialize the answer for the resume kwargs."""
-        delegator = self.on_behalf_of.model_dump() if self.on_behalf_of else None
-        recovery_fields = {
-            "digest": self.answer.digest,
-            "level": self.level,
-            "stands": self.is_in_row,
-            "on_behalf_of": delegator,
-            "asked": self.row_question,
-        }
-        return {**self.answer.model_dump(mode="json"), **recovery_fields}
+    def run_revision(self, state: RequestState, verdict: Revised) -> RequestState:
+        """Return the state for the next round."""
 
-    def restore_state(self, state: RequestState) -> RequestState:
-        """Return the state as it was on resume. Respondents in the audit log are already authorized."""
-        user = self.answer.respondent
-        delegator = self.on_behalf_of
-        responded_at = self.answer.responded_at
-        delegations: tuple[Delegation, ...] = ()
-        if user and delegator and responded_at:
-            delegations = (
-                Delegation(delegator=delegator.id, receiver=user.id, until=responded_at + _DELEGATION_MARGIN),
-            )
-        admitted = (user.id,) if user else ()
-        level = max(state.level, self.level)
-        updates = {
-            "admitted": admitted,
-            "delegations": delegations,
-            "level": level,
-            "channel": self.answer.channel,
-        }
-        return self.adopt_legacy_digest(state).model_copy(update=updates)
+    def count_vote_or_suspend(self, state: RequestState, verdict: Counted) -> DecidedRequest:
+        """Count a vote."""
 
-    def adopt_legacy_digest(self, state: RequestState) -> RequestState:
-        """Return *state* with this answer's digest, if the request began under the previous formula."""
-        digest = self.answer.digest or ""
-        if digest.startswith(V2_PREFIX) and state.has_digest(digest):
-            return state.model_copy(update={"digest": digest})
-        return state
+    def push_votes(self, state: RequestState) -> None:
+        """Publish the votes so far."""
 
-    def matches_question(self, state: RequestState) -> bool:
-        """Return whether this answer belongs to the current question."""
-        user = self.answer.respondent
-        assignees = state.question.assigned_users
-        may_be_delegate = assignees and not (user and user.is_one_of(assignees))
-        if self.row_question and state.policy and may_be_delegate:
-            return False  # The row does not record whose quorum slot a delegate filled.
-        if self.row_question is None:
-            return self.answer.digest is None or state.has_digest(self.answer.digest)
-        if state.held is not None:
-            return False  # The HITL row does not identify a result pending approval.
-        question = state.question
-        if (
-            self.row_question["subject"] != question.subject
-            or tuple(self.row_question["options"]) != question.options
-        ):
-            return False
-        row_body: str = self.row_question["body"] or ""
-        body = question.body or ""
-        if state.policy is None:
-            return row_body == body
-        return row_body.startswith(body) and _PROGRESS_LINE.fullmatch(row_body.removeprefix(body)) is not None
+    def open_and_suspend(self, state: RequestState) -> NoReturn:
+        """Open the request."""
 
-    def evaluate(self, state: RequestState) -> Accepted | Counted | None:
-        """Evaluate the answer against *state*. Return ``None`` if it does not count."""
-        answer = self.answer
-        if not self.matches_question(state):
-            return None
-        responded_at = answer.responded_at or datetime.now(timezone.utc)
-        decision = evaluate_event(self.restore_state(state), answer, responded_at)
-        return decision if isinstance(decision, (Accepted, Counted)) else None
+    def finish(self, decided: DecidedRequest) -> Any:
+        """Act on a decision."""
+
+    def end_by_timeout(self, state: RequestState, reason: str, *, is_skipped: bool) -> NoReturn:
+        """Fail or skip the task."""
+
+    def end_by_withdrawal(self, state: RequestState, requester: Respondent, note: str | None) -> NoReturn:
+        """Fail the task."""
 
 
-def _is_same_answer(first: Answer, second: Answer) -> bool:
-    fields = {"respondent", "responded_at", "chosen_options"}
-    return first.model_dump(include=fields) == second.model_dump(include=fields)
-
-
-def parse_recovered_answer(record: Mapping[str, Any]) -> RecoveredAnswer:
-    """Parse an answer returned by the plugin or by :meth:`RecoveredAnswer.serialize`."""
-    delegator = record.get("on_behalf_of")
-    return RecoveredAnswer(
-        Answer.model_validate(record),
-        level=int(record.get("level") or 0),
-        is_in_row=bool(record.get("stands")),
-        on_behalf_of=Respondent.from_value(delegator) if delegator else None,
-        row_question=record.get("asked"),
+def fetch_past_events(runner: Runner, *, with_cleared: bool = False) -> list[PastEvent]:
+    """Ask the plugin what has happened to the task's requests."""
+    records = plugin_calls.fetch_past_events(
+        runner.context, runner.arguments.retries, with_cleared=with_cleared
     )
+    return [parse_past_event(record) for record in records]
+
+
+def permits_rule(runner: Runner, state: RequestState) -> bool:
+    """Return whether ``approve_if`` may decide, and log why not."""
+    events = assess_past_events(fetch_past_events(runner, with_cleared=True), state).against_rule
+    if responses := [event for event in events if event.kind != "timeout"]:
+        users = join_with_and(list_user_names(responses))
+        runner.log.info("approve_if does not apply, because %s responded to an earlier attempt.", users)
+    elif events:
+        runner.log.info("approve_if does not apply, because the request has timed out in an earlier attempt.")
+    return not events
+
+
+def fail_if_withdrawn(runner: Runner, state: RequestState) -> None:
+    """End a request that was withdrawn from an earlier attempt."""
+    withdrawal = assess_past_events(runner.past_events, state).withdrawal
+    if withdrawal is None:
+        return
+    runner.log.info(
+        "The request was withdrawn in try %d. Clear the task to ask again.", withdrawal.try_number
+    )
+    requester = withdrawal.answer.respondent or Respondent.from_value("The requester")
+    runner.end_by_withdrawal(
+        transitions.assume_notified(state, utcnow()), requester, withdrawal.answer.comment
+    )
+
+
+def continue_request(runner: Runner, state: RequestState) -> Any:
+    """Apply the answers and the timeout of earlier attempts, and open the request unless they decide it."""
+    assessment = assess_past_events(runner.past_events, state)
+    answers = [event for event in assessment.replies if event.kind == "answer"]
+    if state.policy is None or state.kind != "approval":
+        # The task has refused the other answers, or a subclass has asked again after them.
+        for event in [event for event in answers if event.is_in_row]:
+            if event.matches_question(state):
+                runner.log.info("Recovered an earlier answer from %s.", event.user_name)
+                return runner.replay_event(event.restore_state(state), event.resume_event)
+            log_lost_answer(runner, state, event)
+    else:
+        for event in answers:
+            decision = evaluate_answer(runner, state, event)
+            is_overtaken = isinstance(decision, Approved) and event in assessment.overtaken
+            if is_overtaken or not isinstance(decision, Counted):
+                log_lost_answer(runner, state, event, is_overtaken=is_overtaken)
+                continue
+            runner.log.info(
+                "Recovered an earlier vote: %s %s.", decision.vote.counts_for.name, decision.vote.verb
+            )
+            state = event.adopt_legacy_digest(state)
+            if isinstance(decision, Revised):
+                state = runner.run_revision(state, decision)
+            elif isinstance(decision, (Approved, Rejected)):
+                return runner.finish(runner.count_vote_or_suspend(state, decision))
+            else:
+                state = transitions.add_recovered_vote(state, decision, utcnow())
+        if state.votes:
+            runner.push_votes(state)
+    if assessment.timeout is not None and _can_repeat_timeout(runner, state, assessment.timeout):
+        return _repeat_timeout(runner, state, assessment.timeout)
+    runner.open_and_suspend(state)
+
+
+def evaluate_answer(runner: Runner, state: RequestState, event: PastEvent) -> Accepted | Counted | None:
+    """Evaluate a recovered answer. Return ``None`` if it is no longer valid."""
+    decision = event.evaluate(state)
+    if decision is None or runner.find_answer_errors(state, decision.answer):
+        return None
+    return decision
+
+
+def log_lost_answer(
+    runner: Runner, state: RequestState, event: PastEvent, *, is_overtaken: bool = False
+) -> None:
+    """Say why a user is asked again."""
+    if is_overtaken:
+        reason = "it did not decide the request at the time"
+    elif not event.matches_question(state):
+        reason = "the question has changed since it was answered"
+    elif event.lacks_values:
+        reason = "its form values were not recorded"
+    else:
+        reason = "it is not valid with the current assignees and rules"
+    runner.log.warning("The earlier answer of %s does not count, because %s.", event.user_name, reason)
+
+
+def get_timeout_options(state: RequestState, timeout: PastEvent) -> tuple[str, ...]:
+    """Return what a recorded timeout has chosen. Its record lacks that if the task pushes no result."""
+    implied_options = _OPTIONS_BY_OUTCOME.get(timeout.outcome or "")
+    return timeout.answer.chosen_options or implied_options or state.defaults or ()
+
+
+def _can_repeat_timeout(runner: Runner, state: RequestState, timeout: PastEvent) -> bool:
+    has_chosen = timeout.outcome != "timed_out"
+    if not timeout.matches_question(state):
+        changed = "the question has"
+    elif has_chosen and get_timeout_options(state, timeout) != timeouts.find_timeout_action(state).options:
+        changed = "on_timeout or the defaults have"
+    else:
+        return True
+    runner.log.warning(
+        "The request timed out in try %d, but %s changed since. Asking again.", timeout.try_number, changed
+    )
+    return False
+
+
+def _repeat_timeout(runner: Runner, state: RequestState, timeout: PastEvent) -> Any:
+    runner.log.info("Recovered the timeout of try %d.", timeout.try_number)
+    timed_out_at = timeout.answer.responded_at or utcnow()
+    state = transitions.assume_notified(
+        transitions.set_deadline(state, min(timed_out_at, utcnow())), utcnow()
+    )
+    if timeout.outcome == "timed_out":
+        reason = f"no decision was made in try {timeout.try_number}."
+        runner.end_by_timeout(state, reason, is_skipped=timeout.code is None)
+    event: dict[str, Any] = {"error": "The response timeout has passed.", "error_type": "timeout"}
+    if state.policy is None:  # Airflow has answered with the defaults, and a subclass expects that event.
+        values = get_default_values(state.question.form)
+        defaults = Answer(chosen_options=state.defaults or (), params_input=values, responded_at=timed_out_at)
+        event = {**PastEvent(defaults).resume_event, "timedout": True}
+    return runner.replay_event(state, event)
+
+
+def explain_overruled_users(
+    runner: Runner, state: RequestState, unprocessed: plugin_calls.UnprocessedAnswers
+) -> str:
+    """Return why the timeout must not apply, or an empty string if it overrules nobody."""
+    # A rescheduled task begins again in the same try, and can lose that try's answers too.
+    is_rescheduled = runner.context.get("task_reschedule_count")
+    seen_try = None if is_rescheduled else runner.context["ti"].try_number
+    events = _parse_unprocessed_answers(unprocessed)
+    objections = assess_past_events(events, state, call=runner.call, seen_try=seen_try).against_timeout
+    return describe_overruled_users(state, objections) if objections else ""
+
+
+def _parse_unprocessed_answers(unprocessed: plugin_calls.UnprocessedAnswers) -> list[PastEvent]:
+    if "events" in unprocessed:
+        return [parse_past_event(record) for record in unprocessed["events"]]
+    # An API server before 0.8 sends only names.
+    return [
+        PastEvent(
+            Answer(chosen_options=(), respondent=Respondent.from_value(name)),
+            kind="turned_away",
+            is_cleared=is_earlier,
+        )
+        for names, is_earlier in (
+            (unprocessed.get("turned_away", ()), False),
+            (unprocessed.get("earlier_objectors", ()), True),
+        )
+        for name in names
+    ]
+
+
+def restore_votes(runner: Runner, state: RequestState, votes: Sequence[Mapping[str, Any]]) -> RequestState:
+    """Count the votes that the task has pushed as an XCom, as far as they are still valid."""
+    for vote in votes:
+        decision = evaluate_answer(runner, state, parse_past_event(vote))
+        if isinstance(decision, Counted):
+            state = transitions.add_recovered_vote(state, decision, utcnow())
+    return state

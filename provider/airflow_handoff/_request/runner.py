@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, NoReturn, Protocol, runtime_checkable
 
 from airflow.sdk.timezone import utcnow
@@ -36,9 +37,15 @@ from airflow_handoff.compat.errors import AirflowSkipException
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import events, timeouts, transitions
 from airflow_handoff.hitl.annotations import Notifier
-from airflow_handoff.hitl.question import APPROVE, APPROVED_OUTCOMES, REJECT, Answer, Question
+from airflow_handoff.hitl.question import APPROVE, APPROVED_OUTCOMES, REJECT, Answer, Question, Respondent
 from airflow_handoff.hitl.question_parts import get_default_values
-from airflow_handoff.hitl.state import MAX_INVALID_ANSWERS, Delegation, InvalidAnswer, RequestState
+from airflow_handoff.hitl.state import (
+    MAX_INVALID_ANSWERS,
+    WITHDRAWN_ERROR_TYPE,
+    Delegation,
+    InvalidAnswer,
+    RequestState,
+)
 from airflow_handoff.hitl.validation import Accepted, Refused, validate_defaults
 from airflow_handoff.hitl.verdict import (
     Approved,
@@ -59,7 +66,8 @@ from airflow_handoff.hitl.votes import compute_progress
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
-    from airflow_handoff._request.recovery import RecoveredAnswer
+    from airflow_handoff.hitl.past_events import PastEvent
+    from airflow_handoff.hitl.recovery import Call
 
 
 @runtime_checkable
@@ -145,6 +153,9 @@ class RequestRunner:
         self._has_fixed_deadline = arguments.parse_due_date(request_args.response_timeout) is not None
         #: The ``HeldResult`` of ``@task.approval``. Its class is in a higher layer, which narrows the type.
         self.held_result: object = None
+        #: The ``ask()`` call whose request was resumed.
+        self.call: Call | None = None
+        self._question_arguments = request_args
 
     # -- Start
 
@@ -154,6 +165,7 @@ class RequestRunner:
         :param is_new_request: Whether the request has yet to open, so that ``approve_if`` applies.
         """
         self._has_fixed_deadline = arguments.parse_due_date(request_args.response_timeout) is not None
+        self._question_arguments = request_args
         try:
             return opening.create_state(request_args, self.context, is_new_request=is_new_request)
         except InvalidQuestion as error:
@@ -170,39 +182,33 @@ class RequestRunner:
             state = transitions.restore_threads(state, threads)
         self.notifications.remember_threads(state)
         self._skip_if_superseded(state)
-        if state.policy is None:
-            return self.open_unless_answered(state)
-        if self.context["ti"].try_number > 1:  # The request of the previous attempt is obsolete.
-            self.notifications.send(state, "cancelled")
+        if state.policy is not None and self.context["ti"].try_number > 1:
+            self.notifications.send(state, "cancelled")  # The request of the previous attempt is obsolete.
         if state.policy is opening.APPROVED_BY_RULE:
-            return self.finish(self._approve_by_rule(state))
-        if state.kind != "approval":
-            return self.open_unless_answered(state)
-        return self._recover_votes(state)
+            if self._permits_rule(state):
+                return self.finish(self._approve_by_rule(state))
+            state = opening.assign_users(state, self._question_arguments, self.context)
+        self.fail_if_withdrawn(state)
+        return self.open_unless_answered(state)
+
+    def _permits_rule(self, state: RequestState) -> bool:
+        if not self._may_have_past_events:
+            return True
+        from airflow_handoff._request import recovery
+
+        return recovery.permits_rule(self, state)
+
+    def fail_if_withdrawn(self, state: RequestState) -> None:
+        """End the request if it was withdrawn from an earlier attempt."""
+        if self.past_events:
+            from airflow_handoff._request import recovery
+
+            recovery.fail_if_withdrawn(self, state)
 
     def _can_rewrite_row(self) -> bool:
         """Return whether writing the row loses no answer. With the plugin, none arrives while this runs."""
         unprocessed = plugin_calls.fetch_unprocessed_answers(self.context["ti"])
         return bool(unprocessed) and not unprocessed.get("is_in_row")
-
-    def _recover_votes(self, state: RequestState) -> Any:
-        """Count the votes of earlier attempts, and open the request unless they decide it."""
-        for recovered in self.fetch_earlier_answers():
-            decision = self.evaluate_recovered(state, recovered)
-            if not isinstance(decision, Counted):
-                continue
-            vote = decision.vote
-            state = recovered.adopt_legacy_digest(state)
-            self.log.info("Recovered an earlier vote: %s %s.", vote.counts_for.name, vote.verb)
-            if isinstance(decision, Revised):
-                state = self._run_revision(state, decision)
-            elif isinstance(decision, (Approved, Rejected)):
-                return self.finish(self._count_vote_or_suspend(state, decision))
-            else:
-                state = transitions.add_recovered_vote(state, decision, utcnow())
-        if state.votes:
-            self._push_votes(state)
-        self.open_and_suspend(state)
 
     def _skip_if_superseded(self, state: RequestState) -> None:
         """Skip the task if a newer run was approved. Each start and resume checks, so no race is lost."""
@@ -224,19 +230,19 @@ class RequestRunner:
         answer = verdict.answer.model_copy(update={"responded_at": utcnow()})
         return DecidedRequest(state, answer, outcome="answered_by_rule")
 
-    def fetch_earlier_answers(self) -> Sequence[RecoveredAnswer]:
-        """Return the answers accepted before this process started.
-
-        Empty after a resume, because a subclass may ask again while the row still has the previous answer.
-        """
-        if self.resumed_state is not None or not self._began_before:
+    @cached_property
+    def past_events(self) -> Sequence[PastEvent]:
+        """What has happened to the task's requests before this process started."""
+        if not self._may_have_past_events:
             return ()
         from airflow_handoff._request import recovery
 
-        return [
-            recovery.parse_recovered_answer(item)
-            for item in plugin_calls.fetch_answers(self.context, self.arguments.retries)
-        ]
+        return recovery.fetch_past_events(self)
+
+    @property
+    def _may_have_past_events(self) -> bool:
+        """False after a resume, because a subclass may ask again while the row has the previous answer."""
+        return self.resumed_state is None and self._began_before
 
     @property
     def _began_before(self) -> bool:
@@ -253,16 +259,7 @@ class RequestRunner:
 
         return delegation.parse_reassignments(plugin_calls.fetch_reassignments(self.context["ti"]))
 
-    def evaluate_recovered(
-        self, state: RequestState, recovered: RecoveredAnswer
-    ) -> Accepted | Counted | None:
-        """Evaluate a recovered answer. Return ``None`` if it is no longer valid."""
-        decision = recovered.evaluate(state)
-        if decision is None or self._find_answer_errors(state, decision.answer):
-            return None
-        return decision
-
-    def _find_answer_errors(self, state: RequestState, answer: Answer) -> Sequence[str]:
+    def find_answer_errors(self, state: RequestState, answer: Answer) -> Sequence[str]:
         """Run the checks that only the task can make."""
         if error := exclusions.find_identity_error(state, answer, self.context):
             return [error]
@@ -271,16 +268,16 @@ class RequestRunner:
         return self.task._find_answer_errors(self, state, answer)
 
     def open_unless_answered(self, state: RequestState) -> Any:
-        """Resume with a recovered answer if there is one, and otherwise open the request."""
-        for recovered in self.fetch_earlier_answers():
-            if recovered.is_in_row and recovered.matches_question(state):
-                user = recovered.answer.respondent
-                name = user.name if user else "an unknown user"
-                self.log.info("Recovered an earlier answer from %s.", name)
-                return self.task._replay_answer(self, recovered.restore_state(state), recovered.event)
-            if recovered.is_in_row:
-                self.log.warning("The question has changed since it was answered. Asking again.")
-        self.open_and_suspend(state)
+        """Open the request, unless the answers or the timeout of an earlier attempt decide it."""
+        if not self.past_events:
+            self.open_and_suspend(state)
+        from airflow_handoff._request import recovery
+
+        return recovery.continue_request(self, state)
+
+    def replay_event(self, state: RequestState, event: dict[str, Any]) -> Any:
+        """Process a recovered event as if Airflow had resumed the task with it."""
+        return self.task._replay_answer(self, state, event)
 
     # -- Opening the request
 
@@ -295,10 +292,9 @@ class RequestRunner:
         if state.result is not None and state.result.is_outdated:
             state = self.task._apply_corrections(self, state, get_default_values(state.question.form))
         if state.question.assigned_users:
-            from airflow_handoff._store import variables
             from airflow_handoff.hitl import delegation
 
-            all_delegations = delegation.parse_delegations(variables.read_in_task(delegation.VARIABLE))
+            all_delegations = delegation.parse_delegations(self._fetch_delegations(delegation.VARIABLE))
             delegations = delegation.select_for_request(all_delegations, state, utcnow())
             # The inbox finds delegates through the row.
             if not write and set(delegations) != set(state.delegations):
@@ -335,6 +331,14 @@ class RequestRunner:
             resumed_by_server=resumed_by_server,
         )
 
+    def _fetch_delegations(self, variable_name: str) -> str | None:
+        """Prefer the API server's source, because a secrets backend may have an outdated copy."""
+        if reply := plugin_calls.fetch_delegations(self.context["ti"]):
+            return reply["value"]
+        from airflow_handoff._store import variables
+
+        return variables.read_in_task(variable_name)
+
     def _write_row(self, state: RequestState, params: Mapping[str, Any]) -> tuple[RequestState, bool]:
         return suspend.write_row(self.context, state, params, self.log)
 
@@ -363,20 +367,17 @@ class RequestRunner:
             case Refused():
                 self.discard_answer_and_reopen(state, replace(decision, answer=answer))
             case Accepted() | Counted():
-                if reasons := self._find_answer_errors(state, decision.answer):
+                if reasons := self.find_answer_errors(state, decision.answer):
                     self.discard_answer_and_reopen(state, Refused(tuple(reasons), answer=answer))
                 if isinstance(decision, Counted):
-                    return self._count_vote_or_suspend(state, decision)
+                    return self.count_vote_or_suspend(state, decision)
                 return DecidedRequest(state, decision.answer)
             case TimedOut():
                 return self._time_out(
                     state, event, has_defaults_in_row=isinstance(resume_event, events.DefaultsApplied)
                 )
             case events.Withdrawn(by=requester, note=note):
-                self.task.hitl_summary_extra["error_type"] = event["error_type"]
-                withdrawal = Answer(chosen_options=(), respondent=requester, comment=note)
-                self.report_outcome(state, "withdrawn", RequestWithdrawn.__name__, withdrawal)
-                raise RequestWithdrawn(state.approval_key, requester.name)
+                self.end_by_withdrawal(state, requester, note)
             case events.WaitFailed(error=error):
                 self.task.hitl_summary_extra["error_type"] = event.get("error_type")
                 self.task._call_error_hook(event)
@@ -423,17 +424,14 @@ class RequestRunner:
             write = has_defaults_in_row and not unprocessed.get("is_in_row")
             self.open_and_suspend(postponed, notifiers=(), write=write)
         state = apply_decision(state, TimedOut(), utcnow())
-        overruled_users = timeouts.find_overruled_users(
-            state, unprocessed.get("turned_away", ()), unprocessed.get("earlier_objectors", ())
-        )
-        if not overruled_users:
+        from airflow_handoff._request import recovery
+
+        explanation = recovery.explain_overruled_users(self, state, unprocessed)
+        if not explanation:
             return self._apply_timeout_action(state, event)
         if has_defaults_in_row:
             self._write_row(state, self.task._expose_question(state))
-        explanation = timeouts.describe_overruled_users(state, overruled_users)
-        self.task.hitl_summary_extra["error_type"] = "timeout"
-        self.report_outcome(state, "timed_out", HumanTimeout.__name__, timedout=True, explanation=explanation)
-        raise HumanTimeout(state.approval_key, explanation)
+        self.end_by_timeout(state, explanation, explanation=explanation)
 
     def _apply_timeout_action(self, state: RequestState, event: Mapping[str, Any]) -> DecidedRequest:
         """Apply ``on_timeout`` or the defaults."""
@@ -460,14 +458,38 @@ class RequestRunner:
                 return DecidedRequest(
                     state, verdict.answer.model_copy(update={"responded_at": responded_at}), timedout=True
                 )
+        error_event = event if action.uses_defaults and "error" in event else None
+        self.end_by_timeout(state, " ".join(reasons), is_skipped=action.state == "skipped", event=error_event)
+
+    def end_by_timeout(
+        self,
+        state: RequestState,
+        reason: str,
+        *,
+        is_skipped: bool = False,
+        explanation: str = "",
+        event: Mapping[str, Any] | None = None,
+    ) -> NoReturn:
+        """Record a timeout that chooses nothing, and fail or skip the task.
+
+        :param explanation: Why the default was not applied.
+        :param event: The error event, if a subclass may raise its own exception for it.
+        """
         self.task.hitl_summary_extra["error_type"] = "timeout"
-        error_code = None if action.state == "skipped" else HumanTimeout.__name__
-        self.report_outcome(state, "timed_out", error_code, timedout=True)
-        if action.state == "skipped":
+        error_code = None if is_skipped else HumanTimeout.__name__
+        self.report_outcome(state, "timed_out", error_code, timedout=True, explanation=explanation)
+        if is_skipped:
             raise AirflowSkipException(f"Request {state.approval_key!r} timed out.")
-        if action.uses_defaults and "error" in event:
+        if event is not None:
             self.task._call_error_hook(event)
-        raise HumanTimeout(state.approval_key, " ".join(reasons))
+        raise HumanTimeout(state.approval_key, reason)
+
+    def end_by_withdrawal(self, state: RequestState, requester: Respondent, note: str | None) -> NoReturn:
+        """Record a withdrawal, and fail the task."""
+        self.task.hitl_summary_extra["error_type"] = WITHDRAWN_ERROR_TYPE
+        withdrawal = Answer(chosen_options=(), respondent=requester, comment=note)
+        self.report_outcome(state, "withdrawn", RequestWithdrawn.__name__, withdrawal)
+        raise RequestWithdrawn(state.approval_key, requester.name)
 
     def resume_without_kwargs(self, reason: str) -> NoReturn:
         """Reopen the request after an answer that Airflow could not deliver."""
@@ -480,12 +502,9 @@ class RequestRunner:
         map_index = comms.get_map_index(ti)
         invalid_records = ti.xcom_pull(key=keys.XCom.INVALID_ANSWERS, task_ids=task_id, map_indexes=map_index)
         votes = ti.xcom_pull(key=keys.XCom.VOTES, task_ids=task_id, map_indexes=map_index)
-        state_with_votes = state
         digest = comms.pull_from_database(ti, keys.XCom.VOTED_ON) if votes else None
-        for vote in votes or ():  # Without guard_airflow_api, the audit log does not have them.
-            decision = self.evaluate_recovered(state_with_votes, recovery.parse_recovered_answer(vote))
-            if isinstance(decision, Counted):
-                state_with_votes = transitions.add_recovered_vote(state_with_votes, decision, utcnow())
+        # Without guard_airflow_api, the audit log does not have the votes.
+        state_with_votes = recovery.restore_votes(self, state, votes or ())
         # A function may have computed another question, or a revision may have been lost with the kwargs.
         if digest and state_with_votes.has_digest(digest):
             state = state_with_votes
@@ -573,13 +592,13 @@ class RequestRunner:
 
     # -- votes
 
-    def _count_vote_or_suspend(self, state: RequestState, verdict: Counted) -> DecidedRequest:
+    def count_vote_or_suspend(self, state: RequestState, verdict: Counted) -> DecidedRequest:
         """Count a vote, then return the decision or reopen the request."""
         state_before_vote = state
         state = apply_decision(state, verdict, utcnow())
-        self._push_votes(state)
+        self.push_votes(state)
         if isinstance(verdict, Revised):
-            next_round = self._run_revision(state_before_vote, verdict)
+            next_round = self.run_revision(state_before_vote, verdict)
             self.open_and_suspend(self.refresh_assignees(next_round))
         if isinstance(verdict, Approved):
             return DecidedRequest(state, verdict.answer)
@@ -593,14 +612,15 @@ class RequestRunner:
         notifiers = self.arguments.notifiers if isinstance(verdict, Corrected) else ()
         self.open_and_suspend(self.refresh_assignees(state), notifiers=notifiers)
 
-    def _push_votes(self, state: RequestState) -> None:
+    def push_votes(self, state: RequestState) -> None:
+        """Publish the votes so far."""
         vote_progress = compute_progress(state)
         if vote_progress is not None:
             self.log.info("%s", vote_progress.sentence)
         self.context["ti"].xcom_push(key=keys.XCom.VOTES, value=outcomes.serialize_votes(state.votes))
         comms.push_to_database(self.context["ti"], keys.XCom.VOTED_ON, state.digest)
 
-    def _run_revision(self, state: RequestState, verdict: Revised) -> RequestState:
+    def run_revision(self, state: RequestState, verdict: Revised) -> RequestState:
         """Call ``revise`` and return the state for the next round.
 
         :raises InvalidQuestion: If it returns an invalid question.

@@ -16,7 +16,7 @@ from typing import Annotated, Any, ClassVar
 from pydantic import AliasChoices, AwareDatetime, BaseModel, ConfigDict, Field, ValidationError
 from pydantic_core import from_json
 
-from airflow_handoff._schema.formats import AUDIT_ENTRY, FormatTooNew
+from airflow_handoff._schema.formats import AUDIT_ENTRY, RECOVERY, FormatTooNew
 from airflow_handoff._schema.keys import Event
 
 #: The fields that are dropped from an oversized entry, in this order. They are listed in ``omitted``.
@@ -136,6 +136,20 @@ class ChangedValue(_Model):
     )
 
 
+class Recovery(_Model):
+    """What a later attempt cannot work out again, because its question and its rules may differ.
+
+    The fields are those of ``hitl.past_events.PastEvent``.
+    """
+
+    version: int
+    question_number: int
+    call_name: str | None = None
+    is_repeated: bool = False
+    is_correction: bool = False
+    rejects: bool = False
+
+
 # -- Entries
 
 
@@ -191,6 +205,7 @@ class Decision(AboutRequest):
     channel: str | None = Field(default=None, validation_alias=AliasChoices("channel", "door"))
     digest: str | None = None
     chosen_options: list[str] | None = None
+    recovery: Recovery | None = None
 
 
 class Receipt(Details):
@@ -435,6 +450,7 @@ class Ticket(Details):
     """Takes, renews or releases the place of a delayed answer. Times are those of ``tickets.Ticket``.
 
     :param question_number: The round or ``ask()`` call that the answer was meant for.
+    :param digest: The digest of that question. Tickets of 0.7.0 and earlier have none.
     """
 
     event = Event.TICKET
@@ -446,6 +462,7 @@ class Ticket(Details):
     released: bool = False
     respondent: User | None = None
     question_number: int = 1
+    digest: str | None = None
 
 
 def _walk_subclasses(model: type[Details]) -> Iterable[type[Details]]:
@@ -473,6 +490,7 @@ def parse_details(event: str, text: str | None) -> Details:
         ti_id = None
     try:
         AUDIT_ENTRY.check_version(fields)
+        RECOVERY.check_version(fields.get("recovery"))
         return MODELS_BY_EVENT[event].model_validate(fields)
     except FormatTooNew as error:
         return Unreadable(ti_id=ti_id, problem=str(error), is_too_new=True)

@@ -44,6 +44,8 @@ TABLE_SUMS = Format("sums of a table", 1)
 #: The history searches the JSON text, so the spacing of ``json.dumps`` and the key order are part of it:
 #: ``question`` starts with ``subject``, and the text from there to ``responded_at`` is searched.
 AUDIT_ENTRY = Format("audit log entry", 2)
+#: The field ``recovery`` of an answer's or an outcome's entry. Entries of 0.7.0 and earlier have none.
+RECOVERY = Format("recovery record of an audit log entry", 1)
 #: Version 1 has six claims and version 2 has seven. Later versions must be objects with a ``version``.
 LINK_TOKEN = Format("signed link", 2)
 DELEGATIONS = Format("list of delegations", 1)
@@ -53,7 +55,8 @@ DELEGATION = Format("delegation", 2)
 REVOKED_LINKS = Format("list of revoked links", 1)
 EARLY_CALLBACKS = Format("queue of early callbacks", 1)
 #: The resume kwargs of ``@task.asking``. Version 2 adds the digests of questions and of recovered answers.
-CONVERSATION = Format("state of a @task.asking function", 2)
+#: Version 3 adds the twins of a question and recovered timeouts, and is written only if it has any.
+CONVERSATION = Format("state of a @task.asking function", 3)
 ONCE_RESULT = Format("result of once()", 1)
 OUTCOME = Format("outcome XCom", 1)
 #: Version 2 replaces ``withholds`` with ``absent``, and is written only if that lists a task.

@@ -42,12 +42,14 @@ class Ticket(NamedTuple):
     :param key: Identifies the user and the content of the answer.
     :param arrived_at: When it arrived, by the API server's clock. This is compared with the deadline.
     :param question_number: The round or ``ask()`` call that was open then.
+    :param digest: The digest of that question.
     """
 
     place: float
     key: str
     arrived_at: datetime
     question_number: int
+    digest: str | None = None
 
 
 def read_tickets(record: RequestRecord) -> list[Ticket]:
@@ -73,7 +75,7 @@ def read_tickets_by_attempt(session: Session, records: Sequence[RequestRecord]) 
             attempt_tickets.pop(details.key, None)
         else:
             attempt_tickets[details.key] = Ticket(
-                details.place, details.key, details.arrived_at, details.question_number
+                details.place, details.key, details.arrived_at, details.question_number, details.digest
             )
     return {record.ti_id: sorted(tickets_by_attempt[record.ti_id].values()) for record in records}
 

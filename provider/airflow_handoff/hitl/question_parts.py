@@ -95,6 +95,16 @@ def find_json_problems(value: object) -> list[str]:
     return list(dict.fromkeys(_walk_json_problems(value, depth=0)))
 
 
+def has_huge_number(value: object) -> bool:
+    """Return whether *value* has a float, such as 1e22, that PostgreSQL returns as too large an integer."""
+    if isinstance(value, Mapping):
+        return any(map(has_huge_number, value.values()))
+    if isinstance(value, (list, tuple)):
+        return any(map(has_huge_number, value))
+    # The database reads the shortest decimal form of a float, which can lie just beyond a limit.
+    return isinstance(value, float) and not SMALLEST_INTEGER < value < LARGEST_INTEGER
+
+
 def _walk_json_problems(value: object, depth: int) -> Iterator[str]:
     if depth > MAX_DEPTH:
         yield f"is nested deeper than {MAX_DEPTH} levels"

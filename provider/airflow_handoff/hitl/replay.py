@@ -11,6 +11,7 @@ from typing import Any, TypedDict
 
 from airflow_handoff._schema import formats
 from airflow_handoff.hitl.digest import hash_value
+from airflow_handoff.hitl.question_parts import MAX_DEPTH, find_json_problems, has_huge_number
 
 _EXACT_COPY_KEY = "conversation"
 
@@ -26,6 +27,10 @@ class QuestionRecord(TypedDict, total=False):
     subject: str
     digest: str
     is_change_reported: bool
+    #: The earlier calls that had the same name, subject and body in the run that asked this question.
+    twins: list[int]
+    #: Whether one of them also had the same options and form values.
+    is_repeated: bool
     #: ``None`` after a timeout, which ``reason`` then explains. Both are missing while the request is open.
     answer: dict[str, Any] | None
     reason: str | None
@@ -36,7 +41,7 @@ class Progress(TypedDict):
 
     answered: list[QuestionRecord]
     asked: QuestionRecord
-    #: The answers of earlier attempts that no question has used yet.
+    #: The answers and timeouts of earlier attempts that no question has used yet.
     known: list[dict[str, Any]]
     #: The results of ``once``, by name.
     done: dict[str, Any]
@@ -49,22 +54,34 @@ def serialize_progress(progress: Progress) -> dict[str, Any]:
     objects and rewrite numbers. A question that shows such a value would otherwise change.
     """
     answers = [record["answer"] for record in progress["answered"]]
-    exact_copy = {"version": formats.CONVERSATION.version, "answers": answers, "done": progress["done"]}
+    exact_copy = {"version": _choose_format_version(progress), "answers": answers, "done": progress["done"]}
     return {
         **progress,
-        "done": _quote_large_numbers(progress["done"]),
+        "done": _make_storable(progress["done"]),
         _EXACT_COPY_KEY: json.dumps(exact_copy),
     }
 
 
-def _quote_large_numbers(value: Any) -> Any:
-    """PostgreSQL returns 1e22 as an integer, which Airflow cannot send to the resuming task."""
-    if isinstance(value, dict):
-        return {key: _quote_large_numbers(item) for key, item in value.items()}
-    if isinstance(value, list):
-        return [_quote_large_numbers(item) for item in value]
-    is_too_large = isinstance(value, (int, float)) and not -(2**63) <= value < 2**64
-    return str(value) if is_too_large else value
+def _choose_format_version(progress: Progress) -> int:
+    """Return the oldest version that fits, so that 0.7.0 refuses only what it would misread."""
+    has_twins = any("twins" in record for record in (*progress["answered"], progress["asked"]))
+    has_only_answers = all(event.keys().isdisjoint({"kind", "lacks_values"}) for event in progress["known"])
+    return 2 if has_only_answers and not has_twins else formats.CONVERSATION.version
+
+
+def _make_storable(value: Any, depth: int = 0) -> Any:
+    """Return the results of ``once`` for releases that do not read the exact copy.
+
+    A value that a database or Airflow's serializer would refuse or change becomes its JSON text, and such a
+    key is left out.
+    """
+    if isinstance(value, dict) and depth < MAX_DEPTH:
+        keys = [key for key in value if not find_json_problems({key: None})]
+        return {key: _make_storable(value[key], depth + 1) for key in keys}
+    if isinstance(value, list) and depth < MAX_DEPTH:
+        return [_make_storable(item, depth + 1) for item in value]
+    is_storable = depth < MAX_DEPTH and not find_json_problems(value) and not has_huge_number(value)
+    return value if is_storable else json.dumps(value)
 
 
 def parse_progress(kwargs: Mapping[str, Any]) -> Progress:
@@ -118,9 +135,27 @@ def describe_content_change(recorded: QuestionRecord, current: QuestionRecord) -
     return f"the body of {current['subject']!r} is not the one that was shown."
 
 
-def find_position(records: Sequence[QuestionRecord], current: QuestionRecord) -> int | None:
-    """Return the number of the first question with the same subject and body, starting at 1."""
-    for position, record in enumerate(records, start=1):
-        if record.get("digest") == current["digest"]:
-            return position
+def hash_name(name: str) -> str:
+    """Identify a call in the audit log, which must not have its subject unless snapshots are on."""
+    return hash_value(name)[:32]
+
+
+def shows_same_text(first: QuestionRecord, second: QuestionRecord) -> bool:
+    """Return whether two questions have the same name, subject and body."""
+    return (first["name"], first.get("digest")) == (second["name"], second.get("digest"))
+
+
+def find_moved_question(
+    records: Sequence[QuestionRecord], position: int, current: QuestionRecord, *, allows_changes: bool
+) -> int | None:
+    """Return the number of the answered question that a changed one has become, starting at 1.
+
+    :param allows_changes: Whether ``strict`` is false. A loop that repeats one question with live data then
+        shows the latest text at every position, and nothing has moved.
+    """
+    for other_position, record in enumerate(records, start=1):
+        earlier_position, later_position = sorted((position, other_position))
+        are_twins = earlier_position in records[later_position - 1].get("twins", ())
+        if shows_same_text(record, current) and not (allows_changes and are_twins):
+            return other_position
     return None

@@ -119,12 +119,18 @@ def extend_deadline(state: RequestState, extension: timedelta) -> RequestState:
 def add_recovered_vote(state: RequestState, counted: Counted, now: datetime) -> RequestState:
     """Count a vote from an earlier attempt, whose recipients must also be sent the outcome."""
     vote = counted.vote
-    notified_before = {
-        user.id: ""
-        for user in (*map_voters_to_delegators(state, now), *state.find_matching_assignees(vote.counts_for))
+    voters = {user.id: "" for user in state.find_matching_assignees(vote.counts_for)}
+    updates = {
+        "level": max(state.level, vote.level),
+        "notified": voters | assume_notified(state, now).notified,
     }
-    updates = {"level": max(state.level, vote.level), "notified": {**notified_before, **state.notified}}
     return apply_decision(state, counted, now).model_copy(update=updates)
+
+
+def assume_notified(state: RequestState, now: datetime) -> RequestState:
+    """Let the recipients of an earlier attempt's request be sent its outcome."""
+    notified_before = {user.id: "" for user in map_voters_to_delegators(state, now)}
+    return state.model_copy(update={"notified": {**notified_before, **state.notified}})
 
 
 def replace_rules(state: RequestState, rules: Rules) -> RequestState:

@@ -277,15 +277,19 @@ def _refuse_repeated_vote(state: RequestState, vote: Vote) -> Refused | None:
 
 def _record_changes(state: RequestState, vote: Vote) -> Vote:
     """Record the form values that an approval has corrected."""
+    return vote.model_copy(update={"changed": find_changed_values(state, vote)})
+
+
+def find_changed_values(state: RequestState, answer: Answer) -> dict[str, tuple[Any, Any]]:
+    """Return the old and the new value of each field that a validated answer has changed."""
     form = drop_comment(state.question.form)
     current_values = {name: to_jsonable_python(field.value) for name, field in form.items()}
-    submitted_values = vote.params_input
-    changed = {
+    submitted_values = answer.params_input
+    return {
         name: (value, submitted_values[name])
         for name, value in current_values.items()
         if submitted_values[name] != value
     }
-    return vote.model_copy(update={"changed": changed})
 
 
 def list_closed_options(

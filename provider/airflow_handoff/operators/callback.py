@@ -179,6 +179,7 @@ class ExternalCallbackOperator(HITLOperator):
         """Consume an early callback, or create the request and suspend the task."""
         runner = self._create_runner(context)
         state = self._create_state(runner)
+        runner.fail_if_withdrawn(state)
         early_answer = self.early(context, state)
         try:
             if early_answer is None:
@@ -268,8 +269,7 @@ class ExternalCallbackOperator(HITLOperator):
 
     def _escalate_to_user(self, runner: RequestRunner, state: RequestState, post: Post) -> Any:
         """Escalate a fatal result, unless a user answered before the task was rescheduled."""
-        earlier_answers = runner.fetch_earlier_answers()
-        if not any(answer.is_in_row and answer.matches_question(state) for answer in earlier_answers):
+        if not any(event.is_in_row and event.matches_question(state) for event in runner.past_events):
             self._get_early_callbacks(runner.context).requeue_fatal(post)
         return runner.open_unless_answered(state)
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextvars
 import copy
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn
@@ -19,10 +19,9 @@ from pydantic import BaseModel
 from airflow_handoff._airflow import plugin_calls
 from airflow_handoff._arguments.effective import get_enforced_arguments
 from airflow_handoff._arguments.enforcement import drop_enforced_arguments
-from airflow_handoff._request import arguments
+from airflow_handoff._request import arguments, assignees
+from airflow_handoff._request.call_recovery import UnusedReplies
 from airflow_handoff._request.once import compute_result, run_once
-from airflow_handoff._request.outcomes import DecidedRequest
-from airflow_handoff._request.recovery import RecoveredAnswer, parse_recovered_answer
 from airflow_handoff._request.runner import RequestRunner
 from airflow_handoff._results import modelform
 from airflow_handoff.compat import comms
@@ -30,11 +29,15 @@ from airflow_handoff.compat.errors import AirflowFailException
 from airflow_handoff.compat.taskflow import DecoratedOperator
 from airflow_handoff.exceptions import HandoffError, InvalidQuestion
 from airflow_handoff.hitl import replay
+from airflow_handoff.hitl.past_events import PastEvent
 from airflow_handoff.hitl.presentation.text import escape_markdown
 from airflow_handoff.hitl.question import Answer
+from airflow_handoff.hitl.question import Question as AskedQuestion
+from airflow_handoff.hitl.recovered_calls import EqualCallsMoved
+from airflow_handoff.hitl.recovery import Call, assess_past_events
 from airflow_handoff.hitl.replay import Progress, QuestionRecord
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.validation import Accepted, Refused
+from airflow_handoff.hitl.validation import Refused
 from airflow_handoff.operators.hitl import ApprovalPolicy, HITLOperator, HumanTimeout
 from airflow_handoff.operators.taskflow import (
     Computed,
@@ -115,17 +118,18 @@ class Conversation:
     """The state of one replay of the function.
 
     :param answered: The questions answered in earlier replays, in order.
-    :param recovered_answers: Answers from before the task was rescheduled. Each is used at most once.
+    :param unused_replies: The answers and timeouts of earlier attempts. Each is used at most once.
     :param finish_latest: Finishes the latest request, after its answer has passed validation.
     :param once_results: The results of :func:`once`, by name.
     :param used_once_names: The names that this replay has passed to :func:`once`.
+    :param calls: What each call of this replay has shown, with the initial values of its form.
     :param failure: An error that fails the task even if the function catches it.
     """
 
     operator: AskingFunctionOperator
     runner: RequestRunner
     answered: list[QuestionRecord]
-    recovered_answers: list[RecoveredAnswer]
+    unused_replies: UnusedReplies
     finish_latest: Callable[[], Any] | None = None
     once_results: dict[str, Any] = field(default_factory=dict)
     position: int = 0
@@ -133,6 +137,7 @@ class Conversation:
     model: type[BaseModel] | None = None
     used_once_names: set[str] = field(default_factory=set)
     reported_mistakes: set[str] = field(default_factory=set)
+    calls: list[tuple[QuestionRecord, str]] = field(default_factory=list)
     failure: Exception | None = None
 
     def ask(self, name: str | None, question: Question, strict: bool | None) -> AskedAnswer:
@@ -143,8 +148,9 @@ class Conversation:
         params = modelform.convert_form_to_params(question.form)
         self.model = _find_form_model(question.form)
         current = replay.build_record(name, question.subject, question.body, question.options, params)
+        self.calls.append((current, _describe_initial_values(params)))
         if self.position > len(self.answered):
-            self._ask_now(current, Question(**{**question.said(), "form": params}))
+            self._ask_now(current | self._find_twins(), Question(**{**question.said(), "form": params}))
         entry = self.answered[self.position - 1]
         self._check_question(entry, current, strict)
         if entry["answer"] is None:
@@ -170,12 +176,15 @@ class Conversation:
     def _check_question(self, recorded: QuestionRecord, current: QuestionRecord, strict: bool | None) -> None:
         """Raise :class:`QuestionsChanged` if the recorded answer must not apply to this question."""
         content_change = replay.describe_content_change(recorded, current)
-        if content_change and (other_position := replay.find_position(self.answered, current)):
+        other_position = content_change and replay.find_moved_question(
+            self.answered, self.position, current, allows_changes=strict is False
+        )
+        if other_position:
             self.failure = QuestionsChanged(
                 self.position,
                 f"it now has the subject and body of question {other_position}, {current['subject']!r}, "
                 "which would get the wrong answer. If they differ only in a count or a time, give each its "
-                "own subject.",
+                "own name, or pass strict=False in a loop that repeats one question.",
             )
             raise self.failure
         if identity_change := replay.describe_identity_change(recorded, current):
@@ -229,28 +238,36 @@ class Conversation:
         self.used_once_names.add(name)
         return copy.deepcopy(self.once_results[name])
 
-    def _ask_now(self, record: QuestionRecord, question: Question) -> None:
-        """Suspend the task with the next question, unless its answer was recovered."""
-        runner = self.runner
-        state = self.operator.build_question_state(self.runner, question)
-        answer = self._take_recovered_answer(state)
-        if answer is None:
-            self._save_progress(record)
-            runner.open_and_suspend(state)
-        self.answered.append({**record, "answer": answer.model_dump(mode="json"), "reason": None})
+    def _find_twins(self) -> QuestionRecord:
+        """Describe the earlier calls of this replay that look like the latest."""
+        current, current_values = self.calls[-1]
+        twins = {
+            position: (record["options"], values)
+            for position, (record, values) in enumerate(self.calls[:-1], start=1)
+            if replay.shows_same_text(record, current)
+        }
+        if not twins:
+            return QuestionRecord()
+        return QuestionRecord(
+            twins=list(twins), is_repeated=(current["options"], current_values) in twins.values()
+        )
 
-    def _take_recovered_answer(self, state: RequestState) -> Answer | None:
-        for recovered in self.recovered_answers:
-            if not recovered.identifies_question:
-                continue
-            decision = self.runner.evaluate_recovered(state, recovered)
-            if isinstance(decision, Accepted):
-                self.recovered_answers.remove(recovered)
-                if recovered.is_in_row:
-                    # The earlier answers were already recorded and notified.
-                    self.runner.finish(DecidedRequest(state, decision.answer))
-                return decision.answer
-        return None
+    def _ask_now(self, record: QuestionRecord, question: Question) -> None:
+        """Suspend the task with the next question, unless an earlier attempt got its answer or timed out."""
+        state = self.operator.build_question_state(self.runner, question)
+        try:
+            ending = self.unused_replies.take_ending(state, _build_call(record, self.answered))
+        except EqualCallsMoved:
+            self.failure = QuestionsChanged(
+                self.position,
+                f"{record['subject']!r} was asked several times with the same text, at other positions, so "
+                "it could get the wrong answer. Give each its own name.",
+            )
+            raise self.failure from None
+        if ending is None:
+            self._save_progress(record)
+            self.runner.open_and_suspend(state)
+        self.answered.append(record | ending)
 
     def _ask_again(self, answer: Answer, reason: str) -> NoReturn:
         """Reopen the request because the answer fails a model that only the function knows."""
@@ -265,7 +282,7 @@ class Conversation:
     def _save_progress(self, asked: QuestionRecord) -> None:
         """Save the answers so far and the current question in the resume kwargs."""
         self.suspended = True
-        known = [recovered.serialize() for recovered in self.recovered_answers]
+        known = self.unused_replies.serialize()
         progress = Progress(answered=self.answered, asked=asked, known=known, done=self.once_results)
         self.runner.extra_kwargs = replay.serialize_progress(progress)
 
@@ -295,14 +312,20 @@ class Conversation:
             raise QuestionsChanged(self.position + 1, f"{missing!r} is no longer asked.")
 
 
-def _load_recovered_answers(runner: RequestRunner, progress: Progress) -> list[RecoveredAnswer]:
-    """Return the unused answers of earlier attempts. Format version 1 stored them without their digests."""
-    stored_answers = [parse_recovered_answer(record) for record in progress["known"]]
-    if all(stored.identifies_question for stored in stored_answers):
-        return stored_answers
-    records = plugin_calls.fetch_answers(runner.context, runner.arguments.retries)
-    logged_answers = [parse_recovered_answer(record).answer for record in records]
-    return [stored.restore_digest(logged_answers) for stored in stored_answers]
+def _build_call(record: QuestionRecord, answered: Sequence[QuestionRecord]) -> Call:
+    """Describe the call that follows the answered ones."""
+    return Call(
+        name=replay.hash_name(record["name"]),
+        position=len(answered) + 1,
+        is_named=record["name"] != record.get("subject", record["name"]),
+        earlier_answers=[
+            Answer.model_validate(earlier["answer"]) for earlier in answered if earlier["answer"]
+        ],
+    )
+
+
+def _describe_initial_values(params: Mapping[str, Any]) -> str:
+    return repr([getattr(param, "value", param) for param in params.values()])
 
 
 def _find_form_model(form: object) -> type[BaseModel] | None:
@@ -433,9 +456,26 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
     def execute(self, context: Context) -> Any:
         """Run the function until it returns or reaches an unanswered question."""
         runner = self._create_runner(context)
-        recovered_answers = list(runner.fetch_earlier_answers())
-        conversation = Conversation(self, runner, answered=[], recovered_answers=recovered_answers)
-        return self._run_conversation(conversation)
+        replies: Sequence[PastEvent] = ()
+        if runner.past_events:
+            # A withdrawal ends the task, whatever the function would ask now.
+            state = self._build_placeholder_state(runner)
+            runner.fail_if_withdrawn(state)
+            replies = assess_past_events(runner.past_events, state).replies
+        return self._run_conversation(
+            Conversation(self, runner, answered=[], unused_replies=UnusedReplies(runner, replies))
+        )
+
+    def _build_placeholder_state(self, runner: RequestRunner) -> RequestState:
+        """Describe the task for an outcome that belongs to none of its questions."""
+        task_args = runner.arguments
+        users = assignees.parse_users(task_args.assigned_users) if task_args.policy is None else ()
+        return RequestState(
+            approval_key=task_args.approval_key or self.task_id,
+            kind=self.kind,
+            question=AskedQuestion(subject=str(task_args.subject), options=(), assigned_users=users),
+            try_number=runner.context["ti"].try_number,
+        )
 
     def execute_complete(self, context: Context, event: dict[str, Any], **kept: Any) -> Any:
         """Validate the answer and replay the function.
@@ -446,6 +486,8 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
             return super().execute_complete(context, event)
         progress = replay.parse_progress(kept)
         runner = self._create_runner(context, **kept)
+        if "name" in progress["asked"]:
+            runner.call = _build_call(progress["asked"], progress["answered"])
         finish_latest = None
         try:
             decided = runner.resume(event)
@@ -456,9 +498,9 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
             entry = {"answer": decided.answer.model_dump(mode="json"), "reason": None}
         answered = [*progress["answered"], progress["asked"] | entry]
         self.log.info("Running the function again from the start with %d answers.", len(answered))
-        recovered_answers = _load_recovered_answers(runner, progress)
+        unused_replies = UnusedReplies.load(runner, progress["known"])
         return self._run_conversation(
-            Conversation(self, runner, answered, recovered_answers, finish_latest, progress["done"])
+            Conversation(self, runner, answered, unused_replies, finish_latest, progress["done"])
         )
 
     def _run_conversation(self, conversation: Conversation) -> Any:

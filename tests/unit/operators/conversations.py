@@ -8,6 +8,7 @@ from airflow.sdk import DAG, task
 from dev.harness import ADA, SUSPENDED, WHEN, build_event
 
 from airflow_handoff._schema.keys import Call, XCom
+from airflow_handoff.hitl.replay import hash_name
 
 
 def reorder_keys(value):
@@ -38,6 +39,7 @@ class AskingRun:
         self.driver = driver
         self.supervisor = driver.supervisor
         self.saved_answers = []
+        self.saved_calls = []
         self.outcome = driver.start(self.task)
 
     @property
@@ -56,6 +58,15 @@ class AskingRun:
 
     def answer(self, option="OK", **values):
         assert self.is_waiting, self.outcome.error
+        asked = self.outcome.kwargs["asked"]
+        self.saved_calls.append(
+            {
+                "try_number": self.driver.try_number,
+                "question_number": len(self.outcome.kwargs["answered"]) + 1,
+                "call_name": hash_name(asked["name"]),
+                "is_repeated": asked.get("is_repeated", False),
+            }
+        )
         self.saved_answers.append(
             {
                 "chosen_options": [option],
@@ -70,7 +81,13 @@ class AskingRun:
     def resume(self, kwargs):
         self.outcome = self.driver.resume_with(self.task, reorder_keys(kwargs))
 
-    def retry(self):
+    def retry(self, records_calls=True):
+        """Start the next try, by default with an API server that knows which call each answer was for."""
         self.driver.try_number += 1
         self.supervisor.xcoms["settle", -1, f"{Call.ANSWERS}0"] = list(self.saved_answers)
+        if records_calls:
+            events = [
+                answer | call for answer, call in zip(self.saved_answers, self.saved_calls, strict=True)
+            ]
+            self.supervisor.xcoms["settle", -1, f"{Call.PAST_EVENTS}0"] = {"events": events}
         self.outcome = self.driver.start(self.task)

@@ -127,7 +127,7 @@ def test_a_function_cannot_change_its_recorded_values(driver):
 
 def test_a_later_format_is_refused(driver):
     run = AskingRun(driver, lambda: ask("Pay?"))
-    run.resume({**run.outcome.kwargs, "conversation": '{"version": 3}', "event": build_event("OK")})
+    run.resume({**run.outcome.kwargs, "conversation": '{"version": 4}', "event": build_event("OK")})
     assert isinstance(run.outcome.error, FormatTooNew)
 
 

@@ -15,11 +15,10 @@ import pytest
 from dateutil.parser import isoparse
 from dev import invoices
 
-from airflow_handoff._request import recovery
 from airflow_handoff._results import display
 from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff._store.audit_log import LogEntry
-from airflow_handoff.hitl import delegation, replay
+from airflow_handoff.hitl import delegation, past_events, replay
 from airflow_handoff.hitl.delivery.callback import Address
 from airflow_handoff.hitl.delivery.token import LinkKeys
 from airflow_handoff.hitl.presentation.result import ENGLISH, render_result
@@ -29,7 +28,7 @@ from airflow_handoff.operators import callback
 from airflow_handoff.operators.conversation import AskedAnswer
 from airflow_handoff.server.models import AuditEntry
 from airflow_handoff.server.services.audit import reading
-from airflow_handoff.server.services.tasks.recovery import _build_answer_from_entry
+from airflow_handoff.server.services.tasks.past_events import _convert_entry
 from airflow_handoff.triggers.hitl import HITLTrigger
 
 FIXTURES = Path(__file__).parents[2] / "upgrade_fixtures"
@@ -111,7 +110,7 @@ def test_other_resume_kwargs(rows: Rows) -> None:
     (answered,) = found["asking", -1]["answered"]
     assert not list(lost(answered["answer"], dumped(AskedAnswer.model_validate(answered["answer"]))))
     for known in found["known", -1]["known"]:
-        assert not list(lost(known, recovery.parse_recovered_answer(known).serialize()))
+        assert not list(lost(known, past_events.parse_past_event(known).serialize()))
 
 
 @pytest.mark.parametrize("version", ["3.1", "3.2"])
@@ -182,7 +181,7 @@ def test_audit_lines(rows: Rows) -> None:
         line = LogEntry(logged_at=_time(row["dttm"]), owner=row["owner"], **named)
         stored = json.loads(row["extra"])
         for read in (
-            _build_answer_from_entry(line, line.details),
+            next(_convert_entry(line, ())).serialize(),
             dumped(AuditEntry(**reading.extract_audit_fields(line))),
         ):
             assert read is not None

@@ -29,7 +29,7 @@ from airflow_handoff.server.pages.request import stages
 from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.audit import recording
 from airflow_handoff.server.services.request import is_handled_by_handoff
-from airflow_handoff.server.services.tasks import recovery, superseding, timeouts, turned_away
+from airflow_handoff.server.services.tasks import past_events, recovery, superseding, timeouts, turned_away
 from airflow_handoff.server.services.users import identity, respondents
 
 log = logging.getLogger(__name__)
@@ -54,6 +54,7 @@ _CALLS: dict[str, Callable[[RequestRecord], Any]] = {
     Call.ATTEMPTS: recovery.read_attempts_info,
     Call.CHECKS_STARTS: lambda _: settings.get_boolean("start_check"),
     Call.DELAYED_ANSWERS: timeouts.describe_unprocessed_answers,
+    Call.DELEGATIONS: lambda _: {"value": respondents.read_delegations_variable()},
     Call.REASSIGNMENTS: recovery.read_reassignments,
     Call.THREADS: recovery.read_notification_threads,
     Call.TURNED_AWAY: turned_away.describe_turned_away,
@@ -64,8 +65,11 @@ _CALLS: dict[str, Callable[[RequestRecord], Any]] = {
     Call.PARAMS: lambda record: {"params": dags.read_params(record.ti_id)},
 }
 _CALLS_WITH_ARGUMENT: dict[str, Callable[[RequestRecord, str], Any]] = {
+    Call.PAST_EVENTS: lambda record, argument: (
+        argument.isdecimal() and past_events.describe_past_events(record, int(argument))
+    ),
     Call.ANSWERS: lambda record, argument: (
-        argument.isdecimal() and recovery.recover_answers(record, int(argument))
+        argument.isdecimal() and past_events.recover_answers(record, int(argument))
     ),
     Call.ONCE_RESULTS: lambda record, argument: (
         argument.isdecimal() and recovery.read_once_results(record, int(argument))
@@ -133,7 +137,8 @@ def _dispatch_call(record: RequestRecord, key: str) -> object:
 
 def _store_pushed_value(record: RequestRecord, key: str, value: Any) -> None:
     if key == XCom.ONCE:
-        details = entries.Once(name=value["name"], encrypted=audit_log.encrypt_value(value["value"]))
+        result = json.loads(value) if isinstance(value, str) else value
+        details = entries.Once(name=result["name"], encrypted=audit_log.encrypt_value(result["value"]))
         audit_log.append_entry(details, record, record.task_id)
     elif key.startswith(XCom.FILE):
         request_files.archive_pushed_file(record, key.removeprefix(XCom.FILE), value)

@@ -32,7 +32,7 @@ from airflow_handoff.server.pages.task_facts import read_requester_name
 from airflow_handoff.server.services.audit import corrected_cells, effects, masking, reading, snapshots
 from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
-from airflow_handoff.server.services.tasks.timeouts import find_unanswered_tickets
+from airflow_handoff.server.services.tasks.past_events import find_unanswered_tickets
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser

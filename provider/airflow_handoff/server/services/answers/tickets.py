@@ -15,7 +15,7 @@ from airflow.configuration import conf
 from starlette.concurrency import run_in_threadpool
 
 from airflow_handoff._schema import entries
-from airflow_handoff._store import tickets
+from airflow_handoff._store import records, tickets
 from airflow_handoff._store.tickets import Ticket
 from airflow_handoff.hitl.validation import Refused
 from airflow_handoff.hitl.verdict import evaluate_event
@@ -84,6 +84,8 @@ class QueuePlace:
 
     def _is_turned_away(self, request: StoredRequest, error: BaseException) -> bool:
         """Return whether *error* ends an answer that could have counted."""
+        if self.ticket is not None and _has_lost_worker(request):
+            return True
         if isinstance(error, ApiError) and error.code not in _TURNED_AWAY_CODES:
             return False
         if self.ticket is not None:
@@ -126,7 +128,7 @@ class QueuePlace:
         arrived_at = self.submission.arrived_at
         waited_seconds = (datetime.now(timezone.utc) - arrived_at).total_seconds()
         ticket = self.ticket or Ticket(
-            now - waited_seconds, self._ticket_key, arrived_at, request.question_number
+            now - waited_seconds, self._ticket_key, arrived_at, request.question_number, request.digest
         )
         user = self.submission.identify_respondent(request)
         respondent = entries.User(id=user.id, name=user.name)
@@ -160,6 +162,12 @@ def _repeats_vote(access: Access, submission: Submission) -> bool:
         return False
     decision = evaluate_event(state, answer, datetime.now(timezone.utc), admitted=True)
     return isinstance(decision, Refused) and decision.cause == "voted"
+
+
+def _has_lost_worker(request: StoredRequest) -> bool:
+    """Return whether the attempt that an answer was waiting for has been replaced, as by a retry."""
+    current_record = records.read_request(*request.task_key)
+    return current_record is not None and current_record.ti_id != request.record.ti_id
 
 
 def _was_corrected(request: StoredRequest) -> bool:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries, keys
-from airflow_handoff._store import audit_log
+from airflow_handoff._store import audit_log, sql
 from airflow_handoff._text import capitalize_first
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates
@@ -19,6 +19,7 @@ from airflow_handoff.hitl.intake import Intake, decide_intake
 from airflow_handoff.hitl.presentation.denials import address_denial
 from airflow_handoff.hitl.presentation.status import Ending, describe_ending
 from airflow_handoff.hitl.question import Answer, FormField, Respondent
+from airflow_handoff.hitl.question_parts import has_huge_number
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import (
     MAX_REASONS,
@@ -110,6 +111,7 @@ def evaluate_answer(access: Access, submission: Submission) -> Decision | None:
     if denial is not None:
         raise _build_forbidden_error(denial)
     require_in_time(request, submission)
+    require_storable_numbers(submission.params_input)
     if request.state is None:
         _validate_against_row(request, submission)
         return None
@@ -122,6 +124,13 @@ def evaluate_answer(access: Access, submission: Submission) -> Decision | None:
     if isinstance(decision, Refused):
         raise _convert_refusal(decision, state)
     return decision
+
+
+def require_storable_numbers(values: object) -> None:
+    """Raise for a number that the database would return in a form that no task can receive."""
+    if has_huge_number(values) and sql.get_dialect() == "postgresql":
+        reason = "a number is too large: with PostgreSQL, Airflow cannot pass more than 64 bits to a task."
+        raise ApiError(400, reason, reasons=[reason])
 
 
 def _convert_refusal(refusal: Refused, state: RequestState) -> ApiError:

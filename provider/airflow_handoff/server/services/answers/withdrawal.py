@@ -91,7 +91,7 @@ def _write_ticket(request: StoredRequest, user: BaseUser, arrived_at: datetime, 
     if request.state is None or request.is_late(arrived_at):
         return
     now = tickets.read_database_time()
-    ticket = tickets.Ticket(now, tickets.WITHDRAWAL_KEY, arrived_at, request.question_number)
+    ticket = tickets.Ticket(now, tickets.WITHDRAWAL_KEY, arrived_at, request.question_number, request.digest)
     requester = entries.User(id=str(user.get_id()), name=str(user.get_name()))
     tickets.write_ticket(request.record, requester.name, requester, ticket, expires=now + lifetime)
 
@@ -122,9 +122,8 @@ def _can_resume(request: StoredRequest) -> bool:
 
 async def _close_request(request: StoredRequest, note: str, username: str, airflow: AirflowClient) -> None:
     record = request.record
-    details = await run_in_threadpool(
-        recording.add_voters_and_snapshot, entries.Withdrawn(note=note, channel="page"), request
-    )
+    details = entries.Withdrawn(note=note, channel="page", digest=request.digest if request.state else None)
+    details = await run_in_threadpool(recording.add_voters_and_snapshot, details, request)
     is_resumed = False
     if _has_notified(request) and _can_resume(request):
         is_resumed = await run_in_threadpool(_resume_task, request, note, username)

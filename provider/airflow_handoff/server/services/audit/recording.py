@@ -9,19 +9,20 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from pydantic_core import to_jsonable_python
 
-from airflow_handoff._schema import entries
-from airflow_handoff._schema.envelopes import strip_envelopes
+from airflow_handoff._schema import entries, formats
+from airflow_handoff._schema.envelopes import strip_envelopes, unwrap_mapping
 from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import attempts, audit_log, dags, records, requesters
 from airflow_handoff._store.audit_log import AnyLogEntry
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.compat import settings
+from airflow_handoff.hitl import replay
 from airflow_handoff.hitl.approvers import Eligible, evaluate_eligibility
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.question import COMMENT, REJECT, Question, Respondent, drop_comment, extract_comment
 from airflow_handoff.hitl.state import RequestState, ShownResult
 from airflow_handoff.hitl.validation import Accepted
-from airflow_handoff.hitl.verdict import Counted, Decision
+from airflow_handoff.hitl.verdict import Counted, Decision, Rejected, find_changed_values
 from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.audit import corrected_cells, effects, masking, reading, snapshots
 from airflow_handoff.server.services.request import StoredRequest
@@ -68,6 +69,10 @@ def build_answer_details(
     if isinstance(decision, Counted):
         details.level = decision.vote.level
         details.changed = _mask_changed_fields(decision, state.result if state else None)
+    if state is not None and state.callback is None and isinstance(decision, Accepted | Counted):
+        details.recovery = _build_recovery_record(request)
+        details.recovery.is_correction = bool(find_changed_values(state, decision.answer))
+        details.recovery.rejects = isinstance(decision, Rejected)
     is_rejection = tuple(submission.chosen_options) == (REJECT,)
     if settings.get_boolean("audit_snapshots") and not is_rejection and not (state and state.callback):
         corrected_cells.record_changes(details, request, normalized_values)
@@ -75,6 +80,16 @@ def build_answer_details(
         details, request.record, _build_snapshot_if_enabled(request, request.question, normalized_values)
     )
     return details
+
+
+def _build_recovery_record(request: StoredRequest) -> entries.Recovery:
+    """Record which round or ``ask()`` call is open."""
+    recovery = entries.Recovery(version=formats.RECOVERY.version, question_number=request.question_number)
+    call = strip_envelopes(unwrap_mapping(request.record.next_kwargs).get("asked"))
+    if isinstance(call, Mapping) and "name" in call:
+        recovery.call_name = replay.hash_name(call["name"])
+        recovery.is_repeated = bool(call.get("is_repeated"))
+    return recovery
 
 
 def _to_entry_user(user: Respondent) -> entries.User:
@@ -140,6 +155,8 @@ def record_outcome(record: RequestRecord, xcom_value: object) -> None:
         kind=kind,
         chosen_options=(outcome.get("answer") or {}).get("chosen_options"),
     )
+    if details.timedout and request.state is not None:
+        details.recovery = _build_recovery_record(request)
     snapshot = None
     if settings.get_boolean("audit_snapshots"):
         snapshot = _build_outcome_snapshot(request, details, outcome)

@@ -13,8 +13,7 @@ from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import attempts, audit_log
 from airflow_handoff._store.attempts import Attempt
 from airflow_handoff._store.audit_log import AnyLogEntry, LogEntry
-from airflow_handoff._store.records import RequestRecord, RequestRow, TaskKey
-from airflow_handoff.hitl.question import COMMENT, SEEN_KEY, Respondent
+from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.server.services.audit import reading
 
@@ -119,78 +118,5 @@ def read_once_results(record: RequestRecord, after_try: int) -> list[dict[str, A
     return results
 
 
-def recover_answers(record: RequestRecord, after_try: int) -> list[dict[str, Any]]:
-    """Return the answers since the last clear, oldest first. The one in the HITL row has ``stands``."""
-    current_attempts = _read_attempts_since_clear(record, after_try)
-    recovered_answers = list[dict[str, Any]]()
-    for entry in read_attempt_entries(record, Event.ANSWER, Event.OUTCOME, from_attempts=current_attempts):
-        match entry.details:
-            case entries.Answer(chosen_options=list()) as answer:
-                recovered_answers.append(_build_answer_from_entry(entry, answer))
-            case entries.Outcome(kind="approval", outcome="timed_out" | "withdrawn"):
-                recovered_answers.clear()
-            case entries.Unreadable():  # It may have replaced or cancelled the earlier votes.
-                recovered_answers.clear()
-    row = attempts.read_latest_row(record, current_attempts) if current_attempts else None
-    if (
-        row
-        and row.responded_by
-        and row.responded_at
-        and row.responded_at >= keys.decode_earliest_creation_time([current_attempts[0].id])
-    ):
-        row_answer = _build_answer_from_row(row)
-        row_choice = _get_user_and_options(row_answer)
-        if recovered_answers and _get_user_and_options(recovered_answers[-1]) == row_choice:
-            # Unlike the audit log, the row has a callback's payload.
-            recovered_answers[-1].update(
-                {name: row_answer[name] for name in ("stands", "params_input", "responded_at")}
-            )
-        else:  # The answer bypassed the plugin, or the audit log was cleaned.
-            default_values = {name: field["value"] for name, field in row.fields.items() if name != COMMENT}
-            recovered_answers.append(
-                {**row_answer, "params_input": {**default_values, **row_answer["params_input"]}}
-            )
-    return [answer for answer in recovered_answers if answer["params_input"] is not None]
-
-
 def _read_attempts_since_clear(record: RequestRecord, after_try: int) -> list[Attempt]:
     return [attempt for attempt in attempts.read_attempts(record).current if attempt.try_number > after_try]
-
-
-def _get_user_and_options(answer: dict[str, Any]) -> tuple[str, list[str]]:
-    return answer["respondent"]["id"], answer["chosen_options"]
-
-
-def _build_answer_from_entry(entry: AnyLogEntry, answer: entries.Answer) -> dict[str, Any]:
-    respondent = answer.respondent.model_dump() if answer.respondent else entry.owner
-    params_input = None
-    if "params_input" not in answer.omitted:
-        params_input = answer.params_input or {}
-    return {
-        "chosen_options": answer.chosen_options,
-        "comment": answer.comment,
-        "channel": answer.channel,
-        "digest": answer.digest,
-        "on_behalf_of": answer.on_behalf_of and answer.on_behalf_of.model_dump(),
-        "params_input": params_input,
-        "respondent": Respondent.from_value(respondent).model_dump(),
-        "responded_at": (answer.responded_at or entry.logged_at).isoformat(),
-        "level": answer.level or 0,
-    }
-
-
-def _build_answer_from_row(row: RequestRow) -> dict[str, Any]:
-    # The row does not show whether its comment field is declared. The task returns the text to such a field.
-    is_text = isinstance(row.params_input.get(COMMENT), str)
-    omitted_fields = (SEEN_KEY, COMMENT) if is_text else (SEEN_KEY,)
-    return {
-        "stands": True,
-        "chosen_options": list(row.chosen_options),
-        "params_input": {
-            name: value for name, value in row.params_input.items() if name not in omitted_fields
-        },
-        "comment": row.params_input[COMMENT] if is_text else None,
-        "respondent": Respondent.from_value(row.responded_by).model_dump(),
-        "responded_at": row.responded_at and row.responded_at.isoformat(),
-        "asked": {"subject": row.subject, "body": row.body, "options": list(row.options)},
-    }

@@ -14,8 +14,8 @@ from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import TurnedAway
 from airflow_handoff.server.services.audit import reading
 from airflow_handoff.server.services.request import StoredRequest
+from airflow_handoff.server.services.tasks.past_events import find_unanswered_tickets
 from airflow_handoff.server.services.tasks.recovery import MAX_ENTRIES
-from airflow_handoff.server.services.tasks.timeouts import find_unanswered_tickets
 
 
 def has_unreleased_ticket(log_entries: Sequence[AnyLogEntry]) -> bool:

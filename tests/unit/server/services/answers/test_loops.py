@@ -15,7 +15,7 @@ from airflow_handoff.hitl.delivery import links
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.server.pages.inbox import batch
 from airflow_handoff.server.services.request import StoredRequest
-from airflow_handoff.server.services.tasks import recovery
+from airflow_handoff.server.services.tasks import past_events
 
 pytestmark = pytest.mark.asyncio
 
@@ -102,5 +102,5 @@ async def test_retry_recovers_only_its_own_iteration(api, dag_id):
     first, *later = [records.read_request(dag_id, "run", "gate", 0, one) for one in passes]
     taken = await api.patch(dag_id, "gate", ["Approve"], map_index=0, region=passes[0])
     assert taken.status_code == 200, taken.text
-    assert [one["chosen_options"] for one in recovery.recover_answers(first, 0)] == [["Approve"]]
-    assert all(recovery.recover_answers(record, 0) == [] for record in later)
+    assert [one["chosen_options"] for one in past_events.recover_answers(first, 0)] == [["Approve"]]
+    assert all(past_events.recover_answers(record, 0) == [] for record in later)

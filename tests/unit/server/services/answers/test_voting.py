@@ -32,7 +32,7 @@ from airflow_handoff.hitl.state import REFRESH_ASSIGNEES_KEY, RequestState
 from airflow_handoff.operators.hitl import HITLOperator
 from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 from airflow_handoff.server.services.answers import answer
-from airflow_handoff.server.services.tasks import recovery
+from airflow_handoff.server.services.tasks import past_events, recovery
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio]
 
@@ -49,7 +49,7 @@ def ask(dag_id: str, *people: Respondent, form: Any = None, **rules: Any) -> Non
 
 def returned(dag_id: str, index: int = -1, *, after_try: int = 0) -> list[dict[str, Any]]:
     """What the gate reads of its earlier answers."""
-    return recovery.recover_answers(records.read_request(dag_id, "run", "gate", index), after_try)
+    return past_events.recover_answers(records.read_request(dag_id, "run", "gate", index), after_try)
 
 
 async def facts(api: Any, dag_id: str, user: str) -> dict[str, Any]:
@@ -444,7 +444,7 @@ async def test_recovery_requires_task_token(api, dag_id, version):
 )
 async def test_recovery_requires_missing_xcom(monkeypatch, status, found, expected):
     """That response proves that the token was checked. Stored values are not trusted."""
-    monkeypatch.setattr(recovery, "recover_answers", lambda record, after_try: found)
+    monkeypatch.setattr(past_events, "recover_answers", lambda record, after_try: found)
     monkeypatch.setattr(
         records, "read_attempt", {"ti": SimpleNamespace(dag_id="d", run_id="run", task_id="gate")}.get
     )

@@ -1,0 +1,29 @@
+"""A seeded selection of histories with changing retries. ``make model-retries`` runs longer ones."""
+
+from __future__ import annotations
+
+import itertools
+from collections import Counter
+
+import pytest
+from tests.model.retries import plans, search
+
+SEED = 1
+SELECTION = list(itertools.islice(search.plans_for(SEED, short=True), 250))
+#: These fail with 0.7.0: a timeout and a rule override a user, and a withdrawal is forgotten.
+NUMBERS_IN_CI = (42, 99, 126)
+
+
+@pytest.mark.parametrize("number", NUMBERS_IN_CI)
+def test_no_work_runs_against_a_user(airflow, number):
+    result = search.run(airflow, SELECTION[number])
+    assert not result.failure, result.report
+
+
+@pytest.mark.full
+def test_no_work_runs_against_a_user_in_any_shape(airflow):
+    results = [search.run(airflow, plan) for plan in SELECTION[:42]]
+    assert not any(result.failure for result in results), "\n".join(result.report for result in results)
+    reached = sum((result.reached for result in results), Counter())
+    changes = {name for names in plans.CHANGES.values() for name in names}
+    assert {"work by person", "work by rule", "work by timeout", "killed", *changes} - reached.keys() == set()
