@@ -219,8 +219,8 @@ managed: $(DEV_ENV) .venv-3.3.1-fab/ready ## Test a configuration like Amazon MW
 	@.venv-3.3.1-fab/bin/python $(PYTEST) tests/model/test_refusals.py
 	@$(BIN)/python $(PYTEST) tests/system/test_managed.py
 
-newcomer: ## Run make demo and make test in an archive, as an ordinary user, on the newest Python
-	@"$(PYTHON)" scripts/newcomer.py
+newcomer: ## Run make demo and make test in an archive, as an ordinary user, on the newest Pythons
+	@"$(PYTHON)" scripts/newcomer.py $(ARGS)
 
 patch-releases: ## Run one journey on every release of Airflow, and record the results (ARGS="--help")
 	@"$(PYTHON)" scripts/other_airflows.py $(ARGS)

@@ -18,7 +18,8 @@ from typing import Any
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 from scripts.installer import ROOT, install_python
 
-PYTHON = "3.14"
+#: The newest Python that Airflow supports, and the newest that a newcomer may have.
+PYTHONS = ("3.14", "3.15")
 #: The only programs on ``PATH``, besides Python.
 PROGRAMS = (
     "bash cat chmod cp date dirname echo env false grep ls make mkdir mv ps realpath rm sed sh sleep tr "
@@ -37,26 +38,26 @@ def extract_project(home: Path) -> Path:
     return project
 
 
-def link_programs(home: Path) -> Path:
+def link_programs(home: Path, python: str) -> Path:
     """Create the only folder on the user's ``PATH``."""
     folder = home / "bin"
     folder.mkdir()
     for name in PROGRAMS.split():
         if program := shutil.which(name):
             (folder / name).symlink_to(program)
-    (folder / "python3").symlink_to(install_python(PYTHON, home / "python"))
+    (folder / "python3").symlink_to(install_python(python, home / "python"))
     return folder
 
 
-def main() -> int:
-    """Run both commands, and return the exit code of Make."""
+def run_commands(python: str) -> int:
+    """Run both commands with a version of Python, and return the exit code of Make."""
     with tempfile.TemporaryDirectory(prefix="handoff-newcomer-") as folder:
         home = Path(folder)
         project = extract_project(home)
         variables = {
             name: text for name, text in os.environ.items() if name.upper().startswith(NETWORK_VARIABLES)
         }
-        variables |= {"HOME": folder, "PATH": str(link_programs(home)), "TZ": "Pacific/Chatham"}
+        variables |= {"HOME": folder, "PATH": str(link_programs(home, python)), "TZ": "Pacific/Chatham"}
         identity: dict[str, Any] = {}
         if os.geteuid() == 0:
             user = pwd.getpwnam("nobody")
@@ -65,6 +66,11 @@ def main() -> int:
                 os.lchown(path, user.pw_uid, user.pw_gid)
         command = ["make", "demo", "test"]
         return subprocess.call(command, cwd=project, env=variables, stdin=subprocess.DEVNULL, **identity)
+
+
+def main() -> int:
+    """Try the versions on the command line, or else all, and return the worst exit code."""
+    return max(map(run_commands, sys.argv[1:] or PYTHONS))
 
 
 if __name__ == "__main__":

@@ -254,7 +254,7 @@ def mark_templates(params: Mapping[str, Any]) -> dict[str, Any]:
     marked_params = dict(params)
     for name, param in params.items():
         if isinstance(param, Param) and isinstance(param.value, str) and is_template(param.value):
-            marked_params[name] = Param(PartialTemplate(param.value), param.description, **param.schema)
+            marked_params[name] = Param(PartialTemplate(param.value), param.description, schema=param.schema)
         elif isinstance(param, str) and is_template(param):
             marked_params[name] = PartialTemplate(param)
     return marked_params

@@ -61,7 +61,7 @@ def raise_invalid_value(name: str, schema: Mapping[str, Any], value: Any, reason
     """
     from airflow.sdk.definitions._internal.types import NOTSET
 
-    params = ParamsDict({name: Param(NOTSET, **schema)})
+    params = ParamsDict({name: Param(NOTSET, schema=dict(schema))})
     params[name] = value
     raise ParamValidationError(f"Invalid input for param {name}: {reason}")
 

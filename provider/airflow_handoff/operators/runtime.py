@@ -12,11 +12,13 @@ from airflow_handoff.compat.versions import require_airflow
 require_airflow("airflow_handoff.operators.runtime")
 
 import dis  # noqa: E402
+import functools  # noqa: E402
 import importlib  # noqa: E402
 import inspect  # noqa: E402
 import os  # noqa: E402
 from collections.abc import Callable, Collection, Mapping, Sequence  # noqa: E402
 from datetime import datetime, timedelta, timezone  # noqa: E402
+from types import CodeType  # noqa: E402
 from typing import TYPE_CHECKING, Any, ClassVar  # noqa: E402
 
 from airflow_handoff._airflow.supervisor.config import read_json_option  # noqa: E402
@@ -400,17 +402,22 @@ def check_function(function: Callable[..., Any]) -> None:
             )
     check_argument_names(list(parameters))
     code = getattr(function, "__code__", None)
-    if code is not None and any(_has_effect(instruction) for instruction in dis.get_instructions(code)):
+    if code is not None and not _list_operations(code) <= _list_empty_operations():
         raise InvalidArguments(
             f"{function.__name__} has a body, which would never run because the program implements the "
             "task. Replace the body with `...`."
         )
 
 
-def _has_effect(instruction: dis.Instruction) -> bool:
-    if instruction.opname in ("LOAD_CONST", "RETURN_CONST"):
-        return instruction.argval is not None
-    return instruction.opname not in ("RESUME", "NOP", "RETURN_VALUE", "CACHE", "COPY_FREE_VARS")
+def _list_operations(code: CodeType) -> set[tuple[str, str]]:
+    return {(instruction.opname, repr(instruction.argval)) for instruction in dis.get_instructions(code)}
+
+
+@functools.cache
+def _list_empty_operations() -> set[tuple[str, str]]:
+    """Return what this version of Python compiles functions without a body to."""
+    module = compile("def empty():\n 'Docstring.'\n pass\n ...\n return None", "<empty>", "exec")
+    return next(_list_operations(code) for code in module.co_consts if isinstance(code, CodeType))
 
 
 def function_decorator(operator: type[Any], **kwargs: Any) -> TaskDecorator:

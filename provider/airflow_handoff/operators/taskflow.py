@@ -610,9 +610,9 @@ def convert_fields_to_params(form: Mapping[str, FormField]) -> dict[str, Param]:
     params = {}
     for name, field in form.items():
         if field.has_default:
-            params[name] = Param(field.value, description=field.description, **field.schema)
+            params[name] = Param(field.value, description=field.description, schema=dict(field.schema))
         else:
-            params[name] = Param(description=field.description, **field.schema)
+            params[name] = Param(description=field.description, schema=dict(field.schema))
     return params
 
 

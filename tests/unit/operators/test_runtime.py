@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import datetime
 import decimal
 import json
@@ -17,7 +18,7 @@ from airflow_handoff.bundles.metadata import BundleMetadata, DagEntry, Sdk
 from airflow_handoff.bundles.readers import pack_executable
 from airflow_handoff.coordinators.arguments import InvalidArguments, bind_arguments
 from airflow_handoff.coordinators.launch import CoordinatorMisconfigured
-from airflow_handoff.operators.runtime import ExternalRuntimeOperator, resolve_runtime
+from airflow_handoff.operators.runtime import ExternalRuntimeOperator, check_function, resolve_runtime
 
 
 def test_arguments_keep_their_order_and_are_json():
@@ -225,6 +226,27 @@ def test_docstring_is_allowed_as_the_body():
             """Price the day."""
 
         price(1)
+
+
+@pytest.mark.parametrize(
+    ("body", "is_empty"),
+    [
+        *(
+            (body, True)
+            for body in ("...", "pass", "'Price.'", "'Price.'\n ...", "return", "pass\n return None")
+        ),
+        *(
+            (body, False)
+            for body in ("return 0", "return True", "return ''", "return ...", "raise ValueError")
+        ),
+    ],
+)
+def test_only_a_function_without_effect_is_a_declaration(body, is_empty):
+    """Each version of Python compiles these differently."""
+    namespace = {}
+    exec(f"def price(day):\n {body}", namespace)
+    with contextlib.nullcontext() if is_empty else pytest.raises(InvalidArguments, match="has a body"):
+        check_function(namespace["price"])
 
 
 def test_function_body_is_rejected():

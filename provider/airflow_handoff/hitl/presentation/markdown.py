@@ -31,7 +31,8 @@ MAX_UNSCROLLED_ROWS = 5
 _TABLE = re.compile(r"<table[^>]*>(.*?)</table>", re.DOTALL)
 _SHORT_NUMBER = re.compile(r"-?\d[\d.,'\u2019\u00a0\u202f]{0,30}")
 #: An address without a scheme, after ``www.``. Other bare names, such as ``model.py``, are not links.
-_AFTER_WWW = re.compile(r"^[\w-]+(?:\.[\w-]+)+(?:/[^\s<]*[^\s<.,:;!?)])?")
+_AFTER_WWW = re.compile(r"[\w-]+(?:\.[\w-]+)+(?:/[^\s<]*[^\s<.,:;!?)])?")
+_MAX_ADDRESS_CHARS = 10_000
 #: A path on the host that serves the page.
 _OWN_HOST = re.compile(r"/(?![/\\])")
 #: Longer code blocks are not highlighted, because some lexers take quadratic time.
@@ -51,18 +52,30 @@ def _get_parser(*, for_html: bool = False, on_page: bool = False) -> MarkdownIt:
     parser.enable(["table", "strikethrough"]).disable(["html_block", "html_inline"])
     # A URL is shown as it was written, without decoding percent signs or Punycode.
     parser.normalizeLinkText = lambda link: link  # type: ignore[method-assign]
-    # markdown-it-py needs this method, which linkify-it-py 3 has removed. Bare URLs then stay text.
-    if for_html and parser.linkify is not None and hasattr(parser.linkify, "pretest"):
+    if for_html and parser.linkify is not None:
         parser.enable("linkify")
+        if not hasattr(parser.linkify, "pretest"):
+            # linkify-it-py 3 has removed this shortcut, and the patterns that the inline rule reads. The core
+            # rule finds the same URLs, unless they contain Markdown syntax.
+            parser.linkify.pretest = lambda _text: True
+            parser.inline.ruler.disable("linkify")
         parser.linkify.set({"fuzzy_link": False, "fuzzy_email": False})
         for scheme in ("//", "ftp:", "mailto:"):
             parser.linkify.add(scheme, None)
-        parser.linkify.add("www.", {"validate": _AFTER_WWW, "normalize": _add_scheme})
+        rule = _WwwRule()
+        parser.linkify.add("www.", {"validate": rule.measure_address, "normalize": rule.add_scheme})
     return parser
 
 
-def _add_scheme(_linkify: Any, match: Any) -> None:
-    match.url = f"https://{match.url}"
+class _WwwRule:
+    """Links that start with ``www.``. Only methods get the same arguments from linkify-it-py 2 and 3."""
+
+    def measure_address(self, text: str, position: int) -> int:
+        address = _AFTER_WWW.match(text, position, position + _MAX_ADDRESS_CHARS)
+        return len(address[0]) if address else 0
+
+    def add_scheme(self, match: Any) -> None:
+        match.url = f"https://{match.url}"
 
 
 def _highlight_code(code: str, language: str, _attributes: str) -> str:

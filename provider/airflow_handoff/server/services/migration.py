@@ -96,7 +96,7 @@ def _has_typed_template(task: Any, field: FormField) -> bool:
     # The operators remove such a param. A mapped task or a subclass can add other fields when it runs.
     if field.name in task.params or task.is_mapped or not hasattr(standard, task.task_type):
         return False
-    return Param("{{ template }}", **field.schema).resolve(suppress_exception=True) is None
+    return Param("{{ template }}", schema=dict(field.schema)).resolve(suppress_exception=True) is None
 
 
 def _list_relative_branches(fields: Mapping[str, Any], task: Any, state: RequestState) -> list[str]:
@@ -117,7 +117,7 @@ def _list_relative_branches(fields: Mapping[str, Any], task: Any, state: Request
 def _serialize_form(state: RequestState) -> dict[str, Any]:
     """Return the form without Handoff's comment field, in the format of the installed standard provider."""
     params = {
-        name: Param(field.value, description=field.description, **field.schema)
+        name: Param(field.value, description=field.description, schema=dict(field.schema))
         for name, field in state.question.form.items()
     }
     operator = standard.HITLOperator(task_id="form", subject="", options=["OK"], params=params)

@@ -40,6 +40,9 @@ def to_standard(now: bool) -> None:
                     print(f"{record.task_key}: {success_text}", file=out)
             except HandoffError as error:
                 problems.append(f"{record.task_key}: not migrated: {error}")
+            except Exception as error:  # One request must not keep the others from being migrated.
+                cause = f"{type(error).__name__}: {error}"
+                problems.append(f"{record.task_key}: not migrated: unexpected {cause}. Answer it first.")
         for problem in sorted(problems):
             print(problem, file=out)
     click.echo(f"Requests: {success_count} {success_text}, {len(problems)} not migrated.", err=True)

@@ -117,9 +117,8 @@ def test_escaped_text_is_never_a_link_or_an_image(value):
     assert render_html(escape_markdown(value), on_page=True) == f"<p>{value}</p>\n"
 
 
-def test_bare_urls_stay_text_with_an_unsupported_linkify(monkeypatch):
-    """Airflow allows linkify-it-py 3, which markdown-it-py cannot use."""
-    monkeypatch.delattr("linkify_it.LinkifyIt.pretest")
+def test_bare_urls_are_links_with_linkify_3(monkeypatch):
+    """It lacks a method that markdown-it-py calls."""
+    monkeypatch.delattr("linkify_it.LinkifyIt.pretest", raising=False)
     monkeypatch.setattr(markdown, "_get_parser", markdown._get_parser.__wrapped__)
-    html = markdown.render_html("https://example.org/bare and [named](https://example.org/named)")
-    assert html.startswith("<p>https://example.org/bare and <a ")
+    assert 'href="https://www.example.org/bare"' in markdown.render_html("See www.example.org/bare")

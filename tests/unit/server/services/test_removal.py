@@ -24,6 +24,7 @@ from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.operators.hitl import HITLBranchOperator
+from airflow_handoff.server.services import migration
 from airflow_handoff.server.services.removal import to_standard
 
 pytestmark = pytest.mark.asyncio
@@ -76,6 +77,23 @@ async def test_unreadable_request_is_listed(api, dag_id, capfd, state):
     assert "not migrated" in line
 
 
+async def test_unexpected_error_does_not_stop_the_other_requests(api, dag_id, capfd, monkeypatch):
+    """The request is listed with the cause."""
+    for name in ("first", "second"):
+        rows.add_task(dag_id, "run", name)
+    results = iter([KeyError("days")])
+
+    def serialize_form(state):
+        if error := next(results, None):
+            raise error
+        return {}
+
+    monkeypatch.setattr(migration, "_serialize_form", serialize_form)
+    assert CliRunner().invoke(to_standard, catch_exceptions=False).exit_code == 1
+    output = capfd.readouterr().out
+    assert (output.count("unexpected KeyError"), output.count("can be migrated")) == (1, 1)
+
+
 @pytest.mark.parametrize(("user_id", "exit_code"), [("ada", 1), ("7c9e6679-7425-40de-944b-e07fc1f90ae7", 0)])
 async def test_keycloak_assignee_needs_an_id(api, dag_id, capfd, monkeypatch, user_id, exit_code):
     """Keycloak's auth manager cannot look up the ID of a name."""
@@ -102,6 +120,15 @@ async def test_keycloak_assignee_needs_an_id(api, dag_id, capfd, monkeypatch, us
         ({"subjects": ["Pay?"], "options": ["{{ 'group.pay' }}"]}, "render its options"),
         ({"params": {"count": Param(3, type="integer"), "due": None}}, None),
         ({"params": {"note": Param("{{ ds }}", type="string"), "day": "{{ ds }}"}}, None),
+        ({"params": {"days": Param(14, schema={"type": "integer", "description": "Days"})}}, None),
+        (
+            {
+                "params": {
+                    "note": Param("{{ ds }}", schema={"type": "string", "description": "Day", "default": ""})
+                }
+            },
+            None,
+        ),
         ({"params": {"count": Param("{{ 1 + 2 }}", type="integer")}}, "default of count"),
         ({"params": {"due": Param("{{ ds }}", type="string", format="date")}}, "default of due"),
     ],
