@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pydantic import BaseModel, ValidationError
+from pydantic import BaseModel, TypeAdapter, ValidationError
 
 from airflow_handoff._request import uploads
 from airflow_handoff._results import caveats, display, earlier, overflow, transport
@@ -18,6 +18,7 @@ from airflow_handoff._results.proposal import Proposal
 from airflow_handoff._results.table import BEFORE_LABEL, RESULT_LABEL, ResultTable
 from airflow_handoff._results.values import is_frame, to_jsonable
 from airflow_handoff._schema import keys
+from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff._text import abbreviate_names
 from airflow_handoff.compat import comms
 from airflow_handoff.exceptions import InvalidQuestion
@@ -43,7 +44,33 @@ _RESERVED_KEYS = (keys.XCom.OUTCOME, keys.XCom.SKIPPED, keys.XCom.ROUTING, keys.
 
 
 class ResultChanged(Exception):
-    """Raised if the stored result is not the one that approvers were shown."""
+    """Raised if the stored result is not the one that approvers were shown.
+
+    Its ``reason`` is for them.
+    """
+
+    reason = (
+        f"the result that waited for approval (XCom {keys.XCom.PENDING_RESULT}) was changed after it had "
+        "been shown."
+    )
+
+
+class ModelChanged(ResultChanged):
+    """Raised if the stored result is intact, but its class now reads it differently."""
+
+    reason = (
+        "the model of the result has changed in a new version of the Dag, so downstream tasks would not get "
+        "what was shown."
+    )
+
+
+class ResultUnreadable(ResultChanged):
+    """Raised if the stored result does not fit its class, and it is unknown which of them has changed."""
+
+    reason = (
+        f"the result that waited for approval (XCom {keys.XCom.PENDING_RESULT}) no longer fits its model. "
+        "Either the model has changed, or the XCom was changed."
+    )
 
 
 @dataclass(frozen=True)
@@ -304,15 +331,28 @@ class HeldResult:
     def _read_and_verify(self, key: str, expected_digest: str | None, is_verified: bool) -> Any:
         try:
             value = self.read_stored_result(key)
-        except ValidationError as error:  # The model or its data has changed.
-            raise ResultChanged from error
+        except (ValidationError, ImportError, TypeError) as error:  # A class may have lost a field, or moved.
+            raise ModelChanged if self._is_xcom_intact(key, expected_digest) else ResultUnreadable from error
         if is_verified:
             actual_digest = _hash_result(value, computed=False)
         else:
             actual_digest = digest.hash_value(value, comms.serialize_xcom)  # The formula before 0.4.
         if expected_digest is not None and actual_digest != expected_digest:
-            raise ResultChanged
+            is_intact = _hash_stored_fields(value) == expected_digest or self._is_xcom_intact(
+                key, expected_digest
+            )
+            raise ModelChanged if is_intact else ResultChanged
         return value
+
+    def _is_xcom_intact(self, key: str, expected_digest: str | None) -> bool:
+        """Return whether the JSON in the database is known to be the one that was stored."""
+        return digest.hash_value(strip_envelopes(comms.pull_from_database(self._ti, key))) == expected_digest
+
+
+def _hash_stored_fields(value: object) -> str:
+    """Hash a result without the fields that its models have filled in with defaults when it was read."""
+    fields = TypeAdapter(Any).dump_python(value, by_alias=True, round_trip=True, exclude_unset=True)
+    return _hash_result(fields, computed=False)
 
 
 def _hash_result(value: object, *, computed: bool) -> str:

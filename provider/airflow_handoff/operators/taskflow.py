@@ -56,10 +56,6 @@ DIFF_KEY = held.DIFF_KEY
 #: The XCom that lists the rows that were excluded from a table.
 EXCLUDED_KEY = held.EXCLUDED_KEY
 _UNSET: Any = object()
-_RESULT_CHANGED_NOTICE = (
-    f"Asked again: the result that waited for approval (XCom {RESULT_KEY}) was changed after it had been "
-    "shown."
-)
 _NOT_REVISED_NOTICE = (
     "Asked again: the revision did not replace the result, so it is computed and shown anew."
 )
@@ -502,8 +498,8 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         held_result = self._get_held_result(runner)
         try:
             release = held_result.compute_approved_release(state, answer)
-        except ResultChanged:
-            self._recompute_and_reopen(runner, state, answer, _RESULT_CHANGED_NOTICE)
+        except ResultChanged as change:
+            self._recompute_and_reopen(runner, state, answer, f"Asked again: {change.reason}")
         if release.result is not None and state.result_round < state.round:
             self._recompute_and_reopen(runner, state, answer, _NOT_REVISED_NOTICE)
         return held_result.publish_release(state, answer, release)
