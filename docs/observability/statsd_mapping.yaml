@@ -14,6 +14,7 @@ mappings:
       buckets: [60e3, 300e3, 900e3, 3600e3, 14400e3, 86400e3, 259200e3, 604800e3, 2592000e3]
   - {match: "airflow.handoff.refused.*", name: airflow_handoff_refused_total, labels: {reason: "$1"}}
   - {match: "airflow.handoff.held.*", name: airflow_handoff_held_total, labels: {why: "$1"}}
+  - {match: "airflow.handoff.stopped_starts.*.*.*", name: airflow_handoff_stopped_starts_total, labels: {dag_id: "$1", state: "$2", reason: "$3"}}
   - {match: "airflow.handoff.requests.*.*", name: airflow_handoff_requests_total, labels: {kind: "$1", outcome: "$2"}}
   - {match: "airflow.handoff.untold.*", name: airflow_handoff_untold_total, labels: {kind: "$1"}}
   - {match: "airflow.handoff.foreign_tasks.*.*", name: airflow_handoff_foreign_tasks_total, labels: {coordinator: "$1", state: "$2"}}

@@ -17,6 +17,7 @@ from airflow_handoff.hitl.question import Vote
 from airflow_handoff.hitl.state import EventName
 from airflow_handoff.hitl.verdict import Counted, Rejected, Revised
 from airflow_handoff.server.services import telemetry as answers
+from airflow_handoff.server.services.tasks import starts
 
 DOCS = Path(__file__).parents[2] / "docs"
 PAGE = (DOCS / "operations/observability.md").read_text()
@@ -29,6 +30,7 @@ METRICS = {
     answers.WAITED: ("histogram", ["kind"]),
     answers.REFUSED: ("counter", ["reason"]),
     answers.HELD: ("counter", ["why"]),
+    starts.STOPPED_METRIC: ("counter", ["dag_id", "state", "reason"]),
     requests.FINISHED_METRIC: ("counter", ["kind", "outcome"]),
     requests.UNDELIVERED_METRIC: ("counter", ["kind"]),
     programs.RUN_COUNT_METRIC: ("counter", ["coordinator", "state"]),

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable, Collection, Mapping
-from datetime import timedelta
-from typing import Any
+from datetime import datetime, timedelta
+from typing import Any, NamedTuple
 
 from airflow.configuration import conf
 from airflow.models.dag import DagModel
@@ -66,6 +66,25 @@ def read_latest_version(dag_id: str) -> Any:
     """Return the ID of a Dag's latest version, or ``None`` if it has none."""
     query = select(DagVersion.id).where(DagVersion.dag_id == dag_id)
     return fetch_scalar(query.order_by(DagVersion.version_number.desc()).limit(1))
+
+
+class StoredVersion(NamedTuple):
+    """A version of a Dag."""
+
+    version_id: str
+    number: int
+    created_at: datetime
+
+
+def read_versions_since(dag_id: str, since: datetime) -> list[StoredVersion]:
+    """Return the versions that were created after a time, and the last two before it, oldest first."""
+    query = select(DagVersion.id, DagVersion.version_number, DagVersion.created_at)
+    query = query.where(DagVersion.dag_id == dag_id).order_by(DagVersion.version_number.desc())
+    rows = fetch_rows(query.where(DagVersion.created_at > since))
+    rows += fetch_rows(query.where(DagVersion.created_at <= since).limit(2))
+    return [
+        StoredVersion(str(version_id), number, created_at) for version_id, number, created_at in rows[::-1]
+    ]
 
 
 def is_run_pinned(dag_id: str, run_id: str) -> bool:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
+from datetime import datetime
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from airflow.models.dag_version import DagVersion
@@ -11,6 +12,7 @@ from airflow.models.dagrun import DagRun
 from airflow.models.log import Log
 from airflow.models.serialized_dag import SerializedDagModel
 from airflow.models.taskinstance import TaskInstance as TI
+from airflow.models.taskinstance import TaskInstanceNote
 from airflow.models.xcom import XComModel
 from airflow.utils.session import create_session
 from sqlalchemy import Text, and_, bindparam, case, cast, func, or_, select
@@ -18,14 +20,14 @@ from sqlalchemy import Text, and_, bindparam, case, cast, func, or_, select
 from airflow_handoff._schema.entries import Details, StartDenied, parse_details
 from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff._schema.keys import Event, XCom
-from airflow_handoff._store import audit_log
+from airflow_handoff._store import audit_log, notes
 from airflow_handoff._store.records import (
     RequestRecord,
     build_iteration_column,
     build_map_index_column,
     to_id_column_type,
 )
-from airflow_handoff._store.sql import fetch_rows, open_read_session, parse_json
+from airflow_handoff._store.sql import fetch_rows, fetch_scalar, open_read_session, parse_json
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 if TYPE_CHECKING:
@@ -43,6 +45,43 @@ class InstanceSelector(NamedTuple):
 
     map_index: int | None = None
     iteration: int | None = None
+
+
+class Ending(NamedTuple):
+    """When a task instance finished, and the Dag version that Airflow has recorded for it."""
+
+    at: datetime | None
+    version_id: str | None
+
+
+class SuccessfulInstance(NamedTuple):
+    """A task instance in the state ``success``."""
+
+    task_id: str
+    map_index: int
+    iteration: int | None
+    ending: Ending
+
+
+class EffectiveVersion(NamedTuple):
+    """A task instance, with the Dag version that it runs.
+
+    :param created_at: When that version was stored.
+    :param is_pinned: Whether the run has a bundle version.
+    """
+
+    dag_id: str
+    run_id: str
+    task_id: str
+    task_note: str | None
+    version_id: Any
+    dag_hash: str | None
+    created_at: datetime | None
+    is_pinned: bool
+
+
+def _build_ending(ended_at: datetime | None, version_id: object) -> Ending:
+    return Ending(ended_at, None if version_id is None else str(version_id))
 
 
 def _match_instances(task_id: str, selector: InstanceSelector) -> ColumnElement[bool]:
@@ -75,11 +114,14 @@ class InstanceReader:
         rows = fetch_rows(query.where(self._where, XComModel.key == XCom.ITEMS).distinct())
         return [(task_id, _parse_xcom_value(text)) for task_id, text in rows]
 
-    def read_attempts(self) -> list[tuple[str, int, dict[str, Any]]]:
-        """Return the task and map index of each instance, with the fields of ``TaskRecords``."""
+    def read_attempts(self) -> list[tuple[str, int, Ending, dict[str, Any]]]:
+        """Return the task, map index and ending of each instance, with the fields of ``TaskRecords``."""
         from airflow.models.hitl import HITLDetail
 
         query = self._select_columns(
+            TI.end_date,
+            TI.updated_at,
+            TI.dag_version_id,
             TI.state,
             TI.pid,
             TI.next_method,
@@ -90,7 +132,10 @@ class InstanceReader:
         )
         rows = fetch_rows(query.outerjoin(HITLDetail, HITLDetail.ti_id == TI.id))
         attempts = []
-        for task_id, index, state, pid, next_method, try_number, request_id, options_json, user_json in rows:
+        for task_id, index, ended_at, updated_at, version_id, *columns in rows:
+            state, pid, next_method, try_number, request_id, options_json, user_json = columns
+            # Before Airflow 3.4, a task that is cleared and then skipped keeps the end date of its last run.
+            ending = _build_ending(updated_at if state == "skipped" else ended_at, version_id)
             chosen_options = None
             # After a timeout, Airflow writes the defaults, which on_timeout may have overruled.
             if parse_json(user_json):
@@ -103,7 +148,7 @@ class InstanceReader:
                 "has_request": request_id is not None,
                 "chosen": chosen_options or (),
             }
-            attempts.append((task_id, index, fields))
+            attempts.append((task_id, index, ending, fields))
         return attempts
 
     def read_decision_xcoms(self) -> list[tuple[str, int, str, Any]]:
@@ -157,8 +202,8 @@ def _parse_xcom_value(text: str | None) -> Any:
     return strip_envelopes(value)
 
 
-def read_effective_dag_version(ti_id: str) -> tuple[str, str, Any, str | None] | None:
-    """Return the Dag ID, the task ID, and the ID and hash of the Dag version that a task instance runs.
+def read_effective_dag_version(ti_id: str) -> EffectiveVersion | None:
+    """Return the Dag version that a task instance runs.
 
     Without a versioned bundle, that is the latest one. The instance itself can name an earlier version: after
     a clear, and on Airflow 3.2 and 3.3 if it had no state when the Dag was edited.
@@ -166,7 +211,13 @@ def read_effective_dag_version(ti_id: str) -> tuple[str, str, Any, str | None] |
     with open_read_session() as session:
         parameters = {"ti_id": to_id_column_type(TI.id, ti_id)}
         row = session.execute(_select_effective_version(), parameters).first()
-    return None if row is None else tuple(row)
+    return None if row is None else EffectiveVersion(*row)
+
+
+def read_run_version(dag_id: str, run_id: str) -> EffectiveVersion | None:
+    """Return the Dag version that a run uses, with any one of its task instances."""
+    ti_id = fetch_scalar(select(TI.id).where(TI.dag_id == dag_id, TI.run_id == run_id).limit(1))
+    return None if ti_id is None else read_effective_dag_version(str(ti_id))
 
 
 @functools.cache  # Building this query takes longer than running it.
@@ -174,7 +225,17 @@ def _select_effective_version() -> Any:
     versions = select(DagVersion.id).where(DagVersion.dag_id == TI.dag_id).correlate(TI)
     latest = versions.order_by(DagVersion.version_number.desc()).limit(1).scalar_subquery()
     version = case((DagRun.bundle_version.is_(None), latest), else_=TI.dag_version_id)
-    query = select(TI.dag_id, TI.task_id, version, SerializedDagModel.dag_hash).select_from(TI)
+    query = select(
+        TI.dag_id,
+        TI.run_id,
+        TI.task_id,
+        TaskInstanceNote.content,
+        version,
+        SerializedDagModel.dag_hash,
+        SerializedDagModel.created_at,
+        DagRun.bundle_version.is_not(None),
+    ).select_from(TI)
+    query = query.outerjoin(TaskInstanceNote, TaskInstanceNote.ti_id == TI.id)
     query = query.join(DagRun, and_(DagRun.dag_id == TI.dag_id, DagRun.run_id == TI.run_id))
     query = query.outerjoin(SerializedDagModel, SerializedDagModel.dag_version_id == version)
     return query.where(TI.id == bindparam("ti_id"))
@@ -187,25 +248,41 @@ def read_latest_iteration(dag_id: str, run_id: str, task_ids: list[str]) -> int 
     return max((number for (number,) in rows if number is not None), default=None)
 
 
+def read_earlier_successes(
+    record: RequestRecord, task_ids: Collection[str], current: EffectiveVersion
+) -> list[SuccessfulInstance]:
+    """Return the successful instances of these tasks that may have run in another version, oldest first."""
+    columns = (TI.task_id, build_map_index_column(), build_iteration_column(), TI.end_date, TI.dag_version_id)
+    query = select(*columns).select_from(TI).where(TI.dag_id == record.dag_id, TI.run_id == record.run_id)
+    query = query.where(TI.task_id.in_(task_ids), TI.state == "success")
+    query = query.where(or_(TI.end_date < current.created_at, TI.dag_version_id != current.version_id))
+    return [
+        SuccessfulInstance(task_id, index, iteration, _build_ending(ended_at, version_id))
+        for task_id, index, iteration, ended_at, version_id in fetch_rows(query.order_by(TI.end_date))
+    ]
+
+
 def stop_task_instance(
-    record: RequestRecord, state: str, reason: str, approval: str, task: Mapping[str, Any]
-) -> None:
+    record: RequestRecord, state: str, details: StartDenied, task: Mapping[str, Any], *, note_prefix: str
+) -> bool:
     """Finish a task instance that must not run, with a note and an audit log entry.
 
     :param task: The serialized task. If it fails, the Dag processor runs its callback and sends its email.
+    :param note_prefix: The start of the paragraphs in its note that this one replaces.
+    :returns: Whether it was still running.
     """
     with create_session(scoped=False) as session:
         ti: Any = session.scalar(
             select(TI).where(TI.id == to_id_column_type(TI.id, record.ti_id)).with_for_update(of=TI)
         )
         if ti is None or ti.state != "running":
-            return
+            return False
         ti.set_state(state, session=session)
-        earlier_paragraphs = [line for line in (ti.note or "").split("\n\n") if line and line != reason]
-        ti.note = "\n\n".join([*earlier_paragraphs, reason])[-1000:]
-        session.add(audit_log.build_entry(StartDenied(detail=reason, approval=approval), record, "handoff"))
+        ti.note = notes.replace_paragraph(ti.note, note_prefix, details.detail)[-notes.MAX_NOTE_CHARS :]
+        session.add(audit_log.build_entry(details, record, "handoff"))
         if state == "failed":
-            session.add_all(_build_failure_callbacks(ti, record.map_index, reason, task))
+            session.add_all(_build_failure_callbacks(ti, record.map_index, details.detail, task))
+    return True
 
 
 def _build_failure_callbacks(ti: Any, map_index: int, reason: str, task: Mapping[str, Any]) -> list[Any]:

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Literal, NamedTuple
 
 from airflow_handoff._schema.keys import Event, XCom
+from airflow_handoff.hitl.guards.edits import NewPaths, OtherVersion, find_new_paths
 from airflow_handoff.hitl.guards.graph import Graph, Node
 from airflow_handoff.hitl.guards.task_records import TaskRecords
 from airflow_handoff.hitl.guards.trigger_rules import can_start_early
@@ -34,12 +35,15 @@ class Choice(NamedTuple):
     :param skipped: The tasks that its record skips, or ``None`` if it should have a record and has none.
     :param has_run: Whether it has succeeded by itself.
     :param is_revoked: Whether a user has marked it as skipped after its choice.
+    :param new_paths: The children that an edit has added since. *skipped* has all but the inherited ones.
     """
 
     state: str | None = None
     skipped: frozenset[str] | None = None
     has_run: bool = False
     is_revoked: bool = False
+    new_paths: NewPaths = NewPaths()
+    made_in: OtherVersion | None = None
 
 
 def can_skip_tasks(node: Node) -> bool:
@@ -81,12 +85,16 @@ def derive_choice(graph: Graph, node: Node, records: TaskRecords) -> Choice:
     is_revoked = records.state == "skipped" and is_marked and bool(records.xcoms)
     kind = classify_branch(node)
     skipped: frozenset[str] | None = None
+    new_paths = NewPaths()
     # Before Airflow 3.4, a cleared task keeps its XComs until it starts.
     if XCom.SKIPPED in records.xcoms and records.state in _FINISHED_STATES:
         skipped = _read_skipped_tasks(graph, node, records.xcoms[XCom.SKIPPED])
+        if records.followed is not None:
+            new_paths = find_new_paths(graph, node.task_id, records.followed, records.made_in)
+            skipped -= new_paths.inherited
     elif kind == "short circuit" or (kind is None and has_run):  # It records nothing when it continues.
         skipped = frozenset()
-    return Choice(records.state, skipped, has_run, is_revoked)
+    return Choice(records.state, skipped, has_run, is_revoked, new_paths, records.made_in)
 
 
 def _read_skipped_tasks(graph: Graph, node: Node, record: object) -> frozenset[str]:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from datetime import datetime
 from typing import NamedTuple
 
 from airflow_handoff.hitl.guards.branches import can_skip_tasks, find_branches
+from airflow_handoff.hitl.guards.edits import NewPaths
 from airflow_handoff.hitl.guards.graph import Graph, Node
 from airflow_handoff.hitl.guards.trigger_rules import ACCEPT_SKIPS
 
@@ -64,6 +65,44 @@ def find_tasks_to_clear(
                     if not _will_run_again(source, graph.nodes[task_id], affected, cleared_set):
                         task_ids_to_clear.add(task_id)
     return task_ids_to_clear
+
+
+def find_displaced_tasks(
+    graph: Graph,
+    cleared: Collection[Instance],
+    not_cleared: Collection[Instance],
+    new_paths: Mapping[tuple[str, int], NewPaths],
+) -> set[str]:
+    """Return the skipped approvals on the new paths of a cleared branch, and the skipped tasks before them.
+
+    If they stayed skipped after the branch has chosen their path, they would count as bypassed.
+
+    :param new_paths: The children that edits have added since their choice, by branch and map index.
+    """
+    task_ids = set()
+    for rerun in cleared:
+        paths = new_paths.get((rerun.task_id, rerun.map_index), NewPaths())
+        for child in paths.inherited | paths.unknown:
+            branch = graph.nodes[rerun.task_id]
+            path_ids = {child, *graph.find_relatives(child, upstream=False)}
+            skipped_ids = _find_skipped_tasks(graph, branch, rerun, not_cleared) & path_ids
+            unasked_ids = skipped_ids | (_find_skipped_tasks(graph, branch, rerun, cleared) & path_ids)
+            for name in unasked_ids:
+                if graph.nodes[name].kind == "decision":
+                    task_ids |= skipped_ids & {name, *graph.find_relatives(name, upstream=True)}
+    return task_ids
+
+
+def _find_skipped_tasks(
+    graph: Graph, source: Node, rerun: Instance, instances: Collection[Instance]
+) -> set[str]:
+    """Return the tasks with a skipped instance that *rerun* affects."""
+    skipped = (one for one in instances if one.state == "skipped" and one.task_id in graph.nodes)
+    return {
+        one.task_id
+        for one in skipped
+        if any(_find_affected_instances(source, rerun, graph.nodes[one.task_id], {one.task_id: [one]}))
+    }
 
 
 def find_undeletable_tasks(

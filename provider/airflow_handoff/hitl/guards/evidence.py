@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import NamedTuple
 
 from airflow_handoff._schema.keys import Event
-from airflow_handoff.hitl.guards import earlier_formats, trigger_rules
+from airflow_handoff.hitl.guards import earlier_formats, edited_items, trigger_rules
+from airflow_handoff.hitl.guards.denials import Denial
+from airflow_handoff.hitl.guards.edits import NewPaths, OtherVersion, find_new_paths
 from airflow_handoff.hitl.guards.graph import Graph, Node, find_tasks_mapped_over, withholds_result
 from airflow_handoff.hitl.guards.routing import ItemMatches, Routing
 from airflow_handoff.hitl.guards.task_records import TaskRecords
@@ -23,6 +26,8 @@ UNRECORDED = "unrecorded"
 NOT_ASKED = "not asked"
 #: A request that was skipped because a newer run was approved.
 SUPERSEDED = "superseded"
+#: A request that Airflow skipped because an edit gave the chosen path a new first task.
+DISPLACED = "displaced"
 FINISHED_STATES = (
     "success",
     "skipped",
@@ -32,14 +37,25 @@ FINISHED_STATES = (
     UNRECORDED,
     NOT_ASKED,
     SUPERSEDED,
+    DISPLACED,
 )
 
 
 class InstanceDecision(NamedTuple):
-    """The state of one instance, which may be one of the states above, and the tasks that it excludes."""
+    """The state of one instance, which may be one of the states above, and the tasks that it excludes.
+
+    :param is_passed_over: Whether the Dag has skipped it. Before Airflow 3.4, a request that was cleared
+        first keeps its records, so its state does not show this.
+    :param new_paths: The children that an edit has added since. *routing* follows the inherited ones.
+    :param denial: In the state ``DISPLACED``, what happens to the tasks that need it.
+    """
 
     state: str | None
     routing: Routing | None = None
+    is_passed_over: bool = False
+    new_paths: NewPaths = NewPaths()
+    made_in: OtherVersion | None = None
+    denial: Denial | None = None
 
     def excludes(self, graph: Graph, decider: Node, node: Node) -> bool:
         """Return whether this decision of *decider* is against a downstream task."""
@@ -73,6 +89,45 @@ def has_same_indexes(node: Node, decider: Node, items: ItemMatches) -> bool:
 
 def derive_decision(graph: Graph, node: Node, records: TaskRecords) -> InstanceDecision:
     """Interpret the records of an instance. Marking it as failed does not undo its decision."""
+    decision = _interpret_records(graph, node, records)
+    has_own_ending = Event.OUTCOME in records.entries or Event.MARKED_SKIPPED in records.entries
+    is_passed_over = decision.state in ("skipped", NOT_ASKED) and not has_own_ending
+    decision = decision._replace(is_passed_over=is_passed_over, made_in=records.made_in)
+    if records.made_in is None or records.routing is None or Event.MARKED_SKIPPED in records.entries:
+        return decision
+    return _apply_edit(graph, node, decision, records.made_in)
+
+
+def _apply_edit(
+    graph: Graph, node: Node, decision: InstanceDecision, made_in: OtherVersion
+) -> InstanceDecision:
+    """Extend a decision from another version of the Dag to the tasks that its record does not know."""
+    routing = decision.routing
+    if routing is None:
+        return decision
+    if node.is_mapped:
+        new_ids = edited_items.find_new_mapped_tasks(graph, node, made_in.graph)
+        if routing.followed is not None:  # Only a rejection has no result.
+            absent = routing.absent | edited_items.select_result_readers(graph, node, new_ids)
+            routing = replace(routing, absent=absent)
+    if routing.followed is None:
+        skipped = routing.skipped | _find_new_rejection_path(node, routing, made_in.graph)
+        return decision._replace(routing=replace(routing, skipped=skipped))
+    new_paths = find_new_paths(graph, node.task_id, routing.followed, made_in)
+    new_paths = new_paths._replace(unknown=new_paths.unknown - routing.skipped)
+    routing = replace(routing, followed=routing.followed | new_paths.inherited)
+    return decision._replace(routing=routing, new_paths=new_paths)
+
+
+def _find_new_rejection_path(approval: Node, routing: Routing, old: Graph | None) -> frozenset[str]:
+    """Return the new tasks that ``on_reject`` names, if an approval has skipped the ones that it named."""
+    on_reject = approval.rules.on_reject or ""
+    if old is None or not routing.skipped or not on_reject.startswith(BRANCH):
+        return frozenset()
+    return frozenset(approval.find_branch_tasks(on_reject.removeprefix(BRANCH))).difference(old.nodes)
+
+
+def _interpret_records(graph: Graph, node: Node, records: TaskRecords) -> InstanceDecision:
     if records.state not in ("success", "skipped", "failed"):
         return InstanceDecision(records.state)
     state = _derive_state(node, records)

@@ -90,6 +90,14 @@ class JoinCheck:
             return node.parents
         return taken_parents
 
+    def find_unknown_choice(self, join: Join, index: int | None) -> tuple[str, Choice] | None:
+        """Return a branch, with its choice, of which an edit leaves open whether it leads to a join."""
+        for branch in join.branches:
+            for choice in self._list_choices(join, branch, index):
+                if any(join.node.task_id in branch.paths[name] for name in choice.new_paths.unknown):
+                    return branch.node.task_id, choice
+        return None
+
     def _find_untaken_tasks(self, join: Join, index: int | None) -> set[str]:
         """Return the tasks that the branches have skipped, directly or through trigger rules."""
         skipped = frozenset().union(

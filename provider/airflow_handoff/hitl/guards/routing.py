@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from airflow_handoff._schema import formats
@@ -71,11 +71,13 @@ class ItemMatches:
         the deciding task for that to hold.
     :param results: The tasks that have no instance for an item whose request has not succeeded.
     :param related: The tasks that expand over the same lists, in any arrangement.
+    :param unknown: The tasks that were added after the records, which do not cover them. It is not stored.
     """
 
     same: Mapping[str, frozenset[str]] = field(default_factory=dict)
     results: frozenset[str] = frozenset()
     related: frozenset[str] = frozenset()
+    unknown: frozenset[str] = frozenset()
 
     def merge_with(self, other: ItemMatches) -> ItemMatches:
         """Return what the records of two instances agree on. They differ if the Dag was edited in between."""
@@ -93,7 +95,7 @@ class ItemMatches:
             for name, tasks_to_count in self.same.items()
             if all(counts.get(task_id) == expected for task_id in tasks_to_count)
         }
-        return ItemMatches(same, self.results, self.related)
+        return replace(self, same=same)
 
     def serialize(self) -> dict[str, Any]:
         """Return the value of the XCom."""

@@ -8,9 +8,13 @@ deciding task must also have succeeded. ``docs/contributing/architecture.md`` ha
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Literal, NamedTuple
+from typing import NamedTuple
 
+from airflow_handoff.hitl.guards import denials as reasons
+from airflow_handoff.hitl.guards.denials import Denial
+from airflow_handoff.hitl.guards.displaced import mark_displaced_approvals
 from airflow_handoff.hitl.guards.evidence import (
+    DISPLACED,
     FINISHED_STATES,
     MARKED,
     NOT_ASKED,
@@ -18,6 +22,7 @@ from airflow_handoff.hitl.guards.evidence import (
     UNRECORDED,
     Evidence,
     InstanceDecision,
+    find_tasks_stopped_by_rejection,
     has_same_indexes,
 )
 from airflow_handoff.hitl.guards.graph import Graph, Node
@@ -28,20 +33,9 @@ from airflow_handoff.hitl.guards.trigger_rules import ACCEPT_SKIPS, START_EARLY
 _REASON_BY_STATE = {
     "failed": "has not succeeded",
     "upstream_failed": "has not succeeded",
-    "skipped": "was skipped",
-    NOT_ASKED: "was skipped",
-    SUPERSEDED: "was superseded by a newer run",
     MARKED: "was marked as successful and has not run",
     UNRECORDED: "has no record of its decision",
 }
-
-
-class Denial(NamedTuple):
-    """Why a task must not start, and the state that it gets instead."""
-
-    state: Literal["failed", "skipped"]
-    approval: str
-    reason: str
 
 
 #: The denials of one task by map index. The key ``None`` stands for all other indexes.
@@ -95,11 +89,17 @@ class StartCheck:
         self, evidence: Mapping[str, Evidence], map_index: int, choices: Choices | None = None
     ) -> Denial | None:
         """Return why the task must not start, given the records of :attr:`deciders` and :attr:`branches`."""
-        join_check = JoinCheck(self.graph, evidence, choices or {})
+        denials_by_task = self.evaluate_all(evidence, choices or {})
+        return get_denial(denials_by_task.get(self.task.task_id, {None: None}), map_index)
+
+    def evaluate_all(self, evidence: Mapping[str, Evidence], choices: Choices) -> dict[str, Denials]:
+        """Return the denials of the task, and of the tasks on the way to it."""
+        evidence = mark_displaced_approvals(self.graph, evidence, choices)
+        join_check = JoinCheck(self.graph, evidence, choices)
         denials_by_task: dict[str, Denials] = {}
         for node in self.nodes:
             denials_by_task[node.task_id] = self._evaluate_node(node, denials_by_task, evidence, join_check)
-        return _get_denial(denials_by_task.get(self.task.task_id, {None: None}), map_index)
+        return denials_by_task
 
     def _evaluate_node(
         self,
@@ -116,6 +116,8 @@ class StartCheck:
                 self._find_exclusions(decider, node, evidence)
                 for decider in (*self._list_relevant_deciders(node), *self._list_superseded(node, evidence))
             ]
+        if node.trigger_rule in ACCEPT_SKIPS:
+            exclusions.append(self._find_displaced_gates(node, evidence))
         needs = self._needs[node.task_id]
         required = [
             self._find_parent_denials(parent, node, denials_by_task, evidence) for parent in needs.required
@@ -128,10 +130,10 @@ class StartCheck:
         items = join_check.list_items(join) if join else ()
         node_denials: Denials = {}
         for index in {None}.union(*exclusions, *required, *alternatives.values(), items):
-            denial = _find_first_denial(_get_denial(denials, index) for denials in (*exclusions, *required))
-            by_parent = {name: _get_denial(denials, index) for name, denials in alternatives.items()}
+            denial = _find_first_denial(get_denial(denials, index) for denials in (*exclusions, *required))
+            by_parent = {name: get_denial(denials, index) for name, denials in alternatives.items()}
             if denial is None and join:
-                denial = _deny_join(join, join_check.find_counting_parents(join, index), by_parent)
+                denial = _deny_join(join_check, join, index, by_parent)
             elif denial is None:
                 denial = _deny_if_all_denied(list(by_parent.values()))
             node_denials[index] = denial
@@ -174,6 +176,39 @@ class StartCheck:
             if evidence[name].is_superseded
         ]
 
+    def _find_displaced_gates(self, node: Node, evidence: Mapping[str, Evidence]) -> Denials:
+        """Return the instances of *node* that would take a displaced approval for one that was bypassed."""
+        decider_ids = sorted(self.graph.upstream_deciders[node.task_id])
+        displaced = [
+            (name, index, decision.denial)
+            for name in decider_ids
+            for index, decision in evidence[name].decisions.items()
+            if decision.state == DISPLACED
+        ]
+        denials: Denials = {None: None}
+        if not displaced:
+            return denials
+        gate_ids = [
+            name
+            for name in decider_ids
+            if self.graph.nodes[name].kind == "decision"
+            and node.task_id in find_tasks_stopped_by_rejection(self.graph, name)
+        ]
+        for name, index, denial in displaced:
+            # As for any join, one of several parallel approvals suffices, and the last of a sequence decides.
+            others = (
+                evidence[gate].decisions
+                for gate in gate_ids
+                if gate not in self.graph.upstream_deciders[name]
+            )
+            is_approved = any(index in other and other[index].state == "success" for other in others)
+            if name in gate_ids and not is_approved:
+                is_aligned = index >= 0 and has_same_indexes(
+                    node, self.graph.nodes[name], evidence[name].items
+                )
+                denials[index if is_aligned else None] = denial
+        return denials
+
     def _find_exclusions(self, decider: Node, node: Node, evidence: Mapping[str, Evidence]) -> Denials:
         """Return the instances of *node* that the decisions of *decider* exclude."""
         decider_evidence = evidence[decider.task_id]
@@ -182,20 +217,22 @@ class StartCheck:
             for index, decision in decider_evidence.decisions.items()
             if decision.routing and decision.excludes(self.graph, decider, node)
         }
-        name = decider.task_id
-        denial = Denial("skipped", name, f"the decision in {name} excludes {node.task_id}")
-        if policies and all(decider_evidence.decisions[index].state == SUPERSEDED for index in policies):
-            denial = Denial("skipped", name, f"{name} {_REASON_BY_STATE[SUPERSEDED]}")
+        denials = {
+            index: _deny_excluded(decider, node, decider_evidence.decisions[index]) for index in policies
+        }
         if has_same_indexes(node, decider, decider_evidence.items):
-            return {
-                index: denial if index in policies else None for index in (None, *decider_evidence.decisions)
-            }
+            return {index: denials.get(index) for index in decider_evidence.decisions} | {None: None}
         # If a mapped task has other indexes, any of its instances might be the excluded item.
         total = 1 if node.is_mapped else len(decider_evidence.decisions)
         is_excluded = any(
             len(policies) >= count_votes_needed(policy, total) for policy in set(policies.values())
         )
-        return {None: denial if is_excluded else None}
+        if not is_excluded:
+            return {None: None}
+        if node.task_id in decider_evidence.items.unknown and len(policies) < len(decider_evidence.decisions):
+            return {None: reasons.fail_for_unmatched_items(decider.task_id, node.task_id)}
+        # An instance whose decision is certain takes precedence, and a person's over that of a newer run.
+        return {None: max(denials.values(), key=lambda denial: (denial.state, denial.cause == "excluded"))}
 
     def _find_parent_denials(
         self,
@@ -209,7 +246,7 @@ class StartCheck:
         if parent.kind:
             decider_denials = self._find_decider_denials(parent, node, evidence)
             denials = {
-                index: _get_denial(denials, index) or denial for index, denial in decider_denials.items()
+                index: get_denial(denials, index) or denial for index, denial in decider_denials.items()
             }
         if self._are_aligned(node, parent, evidence):
             return denials
@@ -228,7 +265,7 @@ class StartCheck:
             instance_denials = []
             for index, decision in evidence[parent.task_id].decisions.items():
                 if decision.state == NOT_ASKED:
-                    instance_denials.append(_get_denial(upstream_denials, index))
+                    instance_denials.append(get_denial(upstream_denials, index))
                 else:
                     instance_denials.append(denials[index])
         return {None: min(filter(None, instance_denials), default=None)}
@@ -243,11 +280,11 @@ class StartCheck:
         exclusion = self._find_exclusions(decider, node, evidence)
         if node.trigger_rule in START_EARLY:
             for index, decision in decisions.items():
-                if _get_denial(exclusion, index) and decision.excludes(self.graph, decider, node):
-                    denials[index] = _get_denial(exclusion, index)
+                if get_denial(exclusion, index) and decision.excludes(self.graph, decider, node):
+                    denials[index] = get_denial(exclusion, index)
         if decider.kind == "summary":
             denials |= self._deny_outdated_summary(decider, evidence)
-        return {**denials, None: Denial("failed", name, f"{name} is missing")}
+        return {**denials, None: reasons.fail_without_approval(name, "is missing")}
 
     def _deny_outdated_summary(self, summary: Node, evidence: Mapping[str, Evidence]) -> Denials:
         """Return the instances of a summary that are outdated, because an approval is pending again."""
@@ -283,7 +320,8 @@ class StartCheck:
         return parent.task_id not in node.producers and any(related)
 
 
-def _get_denial(denials: Denials, index: int | None) -> Denial | None:
+def get_denial(denials: Denials, index: int | None) -> Denial | None:
+    """Return the denial of one map index."""
     return denials.get(index, denials[None])
 
 
@@ -299,21 +337,49 @@ def _deny_if_all_denied(denials: list[Denial | None]) -> Denial | None:
 
 
 def _deny_join(
-    join: Join, counting_ids: frozenset[str] | None, denials_by_parent: Mapping[str, Denial | None]
+    join_check: JoinCheck, join: Join, index: int | None, denials_by_parent: Mapping[str, Denial | None]
 ) -> Denial | None:
     """Return ``None`` if a join needs no parent, or if one of those that count is allowed."""
+    counting_ids = join_check.find_counting_parents(join, index)
     if counting_ids is None:
         return None
     denials = [denial for name, denial in denials_by_parent.items() if name in counting_ids]
-    if not denials:
-        return Denial("skipped", min(join.approvals), f"no branch chose a path to {join.node.task_id}")
-    return _deny_if_all_denied(denials)
+    approval = min(join.approvals)
+    denial: Denial | None = reasons.skip_without_path(
+        approval, join.branches[0].node.task_id, join.node.task_id
+    )
+    if denials:
+        denial = _deny_if_all_denied(denials)
+    if denial and denial.state == "skipped" and (unknown := join_check.find_unknown_choice(join, index)):
+        branch_id, choice = unknown
+        return reasons.fail_for_unknown_choice(approval, branch_id, choice.made_in)
+    return denial
+
+
+def _deny_excluded(decider: Node, node: Node, decision: InstanceDecision) -> Denial:
+    name = decider.task_id
+    if decision.state == SUPERSEDED:
+        return _deny_superseded(name, excluded=node.task_id)
+    if node.task_id in decision.new_paths.unknown:
+        return reasons.fail_for_unknown_choice(name, name, decision.made_in)
+    return reasons.skip_by_decision(
+        name, f"the decision in {name} excludes {node.task_id}", "excluded", node.task_id
+    )
+
+
+def _deny_superseded(name: str, excluded: str = "") -> Denial:
+    return reasons.skip_by_decision(name, f"{name} was superseded by a newer run", "superseded", excluded)
 
 
 def _deny_unless_successful(name: str, decision: InstanceDecision) -> Denial | None:
     if decision.state == "success":
         return None
-    reason = _REASON_BY_STATE.get(decision.state or "", "is still pending")
-    if decision.state in ("skipped", NOT_ASKED, SUPERSEDED):
-        return Denial("skipped", name, f"{name} {reason}")
-    return Denial("failed", name, f"{name} {reason}")
+    if decision.state == DISPLACED:
+        return decision.denial
+    if decision.state == SUPERSEDED:
+        return _deny_superseded(name)
+    if decision.state == NOT_ASKED or decision.is_passed_over:
+        return reasons.skip_without_request(name)
+    if decision.state == "skipped":
+        return reasons.skip_by_decision(name, f"{name} was skipped", "skipped")
+    return reasons.fail_without_approval(name, _REASON_BY_STATE.get(decision.state or "", "is still pending"))

@@ -8,6 +8,7 @@ from typing import Any
 
 from airflow_handoff._schema.entries import Details, Outcome
 from airflow_handoff._schema.keys import Event, XCom
+from airflow_handoff.hitl.guards.edits import OtherVersion
 
 OUTCOME_KEYS = (XCom.OUTCOME, XCom.OUTCOME_SUMMARY)
 
@@ -21,6 +22,7 @@ class TaskRecords:
     :param chosen: The options that a user chose in that row.
     :param xcoms: Its XComs by key. The value is ``None`` if only their existence matters.
     :param entries: The details of its audit log entries, by event.
+    :param made_in: The Dag version in which it finished, if that matters and is not the current one.
     """
 
     state: str | None
@@ -31,6 +33,7 @@ class TaskRecords:
     chosen: Collection[str] = ()
     xcoms: dict[str, Any] = field(default_factory=dict)
     entries: dict[str, Details] = field(default_factory=dict)
+    made_in: OtherVersion | None = None
 
     @property
     def outcomes(self) -> list[Any]:
@@ -53,3 +56,9 @@ class TaskRecords:
             if routing.get("skipped") or routing.get("followed") is not None:
                 return routing
         return routings[0] if routings else None
+
+    @property
+    def followed(self) -> frozenset[str] | None:
+        """The direct downstream tasks that it has followed, if its record excludes all others."""
+        names = (self.routing or {}).get("followed")
+        return frozenset(map(str, names)) if isinstance(names, list) else None

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from fastapi import HTTPException
@@ -22,11 +22,13 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries
 from airflow_handoff._store import audit_log, dags, records, task_changes
 from airflow_handoff.hitl.guards import branches, clearing
+from airflow_handoff.hitl.guards.edits import NewPaths
 from airflow_handoff.hitl.guards.graph import Graph
 from airflow_handoff.server.exchanges import BufferedResponse, buffer_response, replay_body
 from airflow_handoff.server.known_dags import KNOWN_DAGS
 from airflow_handoff.server.middleware.guarded_call import GuardedCall
 from airflow_handoff.server.services.lists import approval_keys
+from airflow_handoff.server.services.tasks import decisions
 
 if TYPE_CHECKING:
     from uuid import UUID
@@ -88,13 +90,16 @@ class _Guard(GuardedCall):
         self.is_atomic = is_atomic
         self._denial = ""
         self._has_marked = False
+        #: By Dag and run. A clear removes the records of a choice, so they are read before it.
+        self._new_paths: dict[tuple[str, str], Mapping[tuple[str, int], NewPaths]] = {}
 
     def should_check_clears(self, dag_id: str, run_id: str, dag_version_id: UUID | str | None) -> bool:
         """Return whether the user's clears in this run are checked."""
-        has_approvals = (
-            self.guards_partial_clears and self.read_run_graph(dag_id, run_id, dag_version_id) is not None
-        )
-        return has_approvals and not self.is_op(dag_id)
+        graph = self.read_run_graph(dag_id, run_id, dag_version_id) if self.guards_partial_clears else None
+        if graph is None or self.is_op(dag_id):
+            return False
+        self._new_paths[dag_id, run_id] = decisions.read_new_paths(graph, dag_id, run_id)
+        return True
 
     def check_success(self, ti: Any) -> None:
         """Raise 403 if the user may not mark a task instance as successful."""
@@ -111,7 +116,7 @@ class _Guard(GuardedCall):
             raise HTTPException(403, self._denial)
         for run in runs:
             if graph := self.read_run_graph(run.dag_id, run.run_id, run.dag_version_id):
-                _check_clear(graph, run)
+                _check_clear(graph, run, self._new_paths[run.dag_id, run.run_id])
 
     def find_mark_denial(self, ti: Any) -> str | None:
         """Return why the user may not mark a task instance as successful, or ``None``."""
@@ -203,7 +208,9 @@ async def _remove_denied_runs(
     return receive, buffer_response(add_errors, {200}, send)
 
 
-def _check_clear(graph: Graph, run: task_changes.ChangedRun) -> None:
+def _check_clear(
+    graph: Graph, run: task_changes.ChangedRun, new_paths: Mapping[tuple[str, int], NewPaths]
+) -> None:
     """Raise 409 if an approval would be applied to an input that its approvers have not seen."""
     changed_keys = run.cleared_keys | run.deleted_keys
     instances = {key: clearing.Instance(*fields) for key, fields in run.instances_before.items()}
@@ -232,4 +239,10 @@ def _check_clear(graph: Graph, run: task_changes.ChangedRun) -> None:
             409,
             f"Also clear {task_list} in run {run.run_id}, for example with Downstream and without Only "
             "Failed. Otherwise an approval would apply to a result that its approvers have not seen.",
+        )
+    if names := sorted(clearing.find_displaced_tasks(graph, cleared_instances, kept_instances, new_paths)):
+        raise HTTPException(
+            409,
+            f"Also clear {', '.join(names)} in run {run.run_id}. Airflow skipped these tasks because the Dag "
+            "was edited after a branch had chosen, so an approval would be left out without being asked.",
         )

@@ -33,7 +33,7 @@ def find_obstacles(
     if is_pending:
         obstacles.append(check_assignees(request.copy_with_vote_counted(), availability))
     if is_pending and outlook:
-        obstacles.append(_check_later_tasks(outlook))
+        obstacles.append(_check_dag_edit(outlook) or _check_later_tasks(outlook))
     return [obstacle for obstacle in obstacles if obstacle is not None]
 
 
@@ -121,6 +121,19 @@ def _explain_users(users: Sequence[Respondent], availability: Availability) -> s
             verb = "have" if len(names) > 1 else "has"
             clauses.append(f"{join_with_and(names)} {verb} no {lack}")
     return ", and ".join(clauses)
+
+
+def _check_dag_edit(outlook: Outlook) -> Obstacle | None:
+    problem = outlook.prediction.edit_problem
+    if problem is None or not outlook.may_read("TASK_INSTANCE"):
+        return None
+    return Obstacle(
+        code="work_blocked",
+        title="Later tasks cannot run",
+        detail=f"Whatever the answer, the tasks that need this request will not start, because {problem}.",
+        remedy="The Dag's owner can follow the note of a task that is stopped. An answer is still "
+        "accepted, and stands unless this task is cleared too.",
+    )
 
 
 def _check_later_tasks(outlook: Outlook) -> Obstacle | None:

@@ -16,6 +16,7 @@ from airflow_handoff.hitl.guards.graph import Graph, UnreadableDag
 from airflow_handoff.hitl.presentation.next_steps import Survivors
 from airflow_handoff.server.services.lists import approval_keys
 from airflow_handoff.server.services.request import StoredRequest
+from airflow_handoff.server.services.tasks.starts import find_denial_after_edit
 from airflow_handoff.server.services.users.identity import resolve_account
 
 if TYPE_CHECKING:
@@ -29,12 +30,14 @@ class Prediction(NamedTuple):
     :param forecasts: The effect of each option on the direct downstream tasks.
     :param unaffected: The downstream tasks that run after every answer.
     :param survivors: For each option, the later tasks that run although it stops the tasks before them.
+    :param edit_problem: Why the start check stops the tasks that need the request, after an edit of the Dag.
     """
 
     forecasts: Mapping[str, forecast.Forecast]
     unaffected: tuple[str, ...] = ()
     blocked: BlockedWork | None = None
     survivors: Mapping[str, Survivors] | None = None
+    edit_problem: str | None = None
 
 
 class Outlook:
@@ -58,14 +61,16 @@ class Outlook:
         state = self._request.state
         if state is None or (version_info := starts.read_effective_dag_version(record.ti_id)) is None:
             return Prediction({})
-        _, _, version, dag_hash = version_info
+        version = version_info.version_id
         try:
-            graph = approval_keys.read_graph(record.dag_id, version, dag_hash)
+            graph = approval_keys.read_graph(record.dag_id, version, version_info.dag_hash)
             question = forecast.classify_request(state, str(version))
         except (approval_keys.DagVersionNotFound, FormatTooNew, UnreadableDag):
             return Prediction({})
         if graph is None or record.task_id not in graph.nodes or graph.nodes[record.task_id].loop:
             return Prediction({})
+        if denial := find_denial_after_edit(version_info, graph, record):
+            return Prediction({}, edit_problem=denial.reason)
         task_states = stages.read_task_states(record, *_list_relevant_tasks(graph, record.task_id))
         return predict_run(graph, record.task_id, question, frozenset(task_states.items()))
 

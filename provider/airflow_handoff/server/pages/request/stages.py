@@ -25,7 +25,7 @@ from airflow_handoff.server.services.audit import reading
 from airflow_handoff.server.services.descriptions import read_description
 from airflow_handoff.server.services.lists import approval_keys
 from airflow_handoff.server.services.request import StoredRequest
-from airflow_handoff.server.services.tasks import starts
+from airflow_handoff.server.services.tasks.decisions import read_recorded_items
 from airflow_handoff.server.services.users.display_names import DisplayNames
 from airflow_handoff.server.services.users.identity import find_account, resolve_account
 
@@ -206,7 +206,7 @@ def _match_map_indexes(record: RequestRecord) -> dict[str, int]:
         return indexes_by_task
     nodes = graph.nodes
     requests = [node for node in nodes.values() if node.kind and node.is_mapped]
-    items = starts.read_recorded_items(graph, record, requests)
+    items = read_recorded_items(graph, record, requests)
     # Follow the tasks whose results each one expands over.
     while task_id in nodes:
         current_node = nodes[task_id]

@@ -138,7 +138,7 @@ def build_page(
 
 def _describe_next_steps(request: StoredRequest, outlook: Outlook) -> list[Part]:
     """Return what each option does, or nothing if that cannot be known."""
-    forecasts, unaffected, _, survivors = outlook.prediction
+    forecasts, unaffected, _, survivors, _ = outlook.prediction
     if request.state is None or not forecasts:
         return []
     return describe_forecasts(

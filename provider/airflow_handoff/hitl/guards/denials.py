@@ -1,0 +1,126 @@
+"""The reasons for which the start check stops a task, each with its remedy."""
+
+from __future__ import annotations
+
+from typing import Literal, NamedTuple
+
+from airflow_handoff.hitl.guards.edits import OtherVersion
+
+#: The values of the metric's ``reason`` tag.
+Cause = Literal["excluded", "superseded", "skipped", "not_asked", "not_chosen", "not_approved", "edited"]
+
+#: The note of every stopped task starts with this.
+NOTE_PREFIX = "Handoff did not start this task, because "
+#: Only the note of a task that a recorded decision has stopped contains this.
+DECIDED_REMEDY = "To decide again, clear "
+
+
+class Denial(NamedTuple):
+    """Why a task must not start, and the state that it gets instead.
+
+    :param excluded: The task that a decision names, which may be upstream of the one that starts.
+    """
+
+    state: Literal["failed", "skipped"]
+    approval: str
+    reason: str
+    cause: Cause
+    remedy: str
+    excluded: str = ""
+
+    @property
+    def is_decided(self) -> bool:
+        """Whether a recorded decision explains it."""
+        return self.remedy.startswith(DECIDED_REMEDY)
+
+    @property
+    def note(self) -> str:
+        """The paragraph for the task's note."""
+        return f"{NOTE_PREFIX}{self.reason}. {self.remedy}"
+
+
+def skip_by_decision(decider: str, reason: str, cause: Cause, excluded: str = "") -> Denial:
+    """Skip a task that a rejection, a branch, a timeout, a mark or a newer run has decided against."""
+    return Denial("skipped", decider, reason, cause, f"{DECIDED_REMEDY}{decider} with Downstream.", excluded)
+
+
+def skip_without_request(approval: str) -> Denial:
+    """Skip a task whose approval the Dag has skipped before it asked."""
+    remedy = f"If it should run, clear the task that made Airflow skip {approval}, with Downstream."
+    return Denial("skipped", approval, f"{approval} was skipped", "not_asked", remedy)
+
+
+def skip_without_path(approval: str, branch: str, join: str) -> Denial:
+    """Skip a join whose parents are all on paths that were not chosen."""
+    remedy = f"If it should run, clear {branch} with Downstream."
+    return Denial("skipped", approval, f"no branch chose a path to {join}", "not_chosen", remedy)
+
+
+def fail_without_approval(approval: str, reason: str) -> Denial:
+    """Fail a task whose approval may still succeed."""
+    remedy = f"Clear this task after {approval} has run successfully."
+    return Denial("failed", approval, f"{approval} {reason}", "not_approved", remedy)
+
+
+def fail_for_unasked_approval(approval: str, branch: str | None) -> Denial:
+    """Fail a task whose approval was skipped as a result of an edit.
+
+    :param branch: The task that skips the approval until it runs again, if there is one.
+    """
+    tasks = f"{branch}, {approval} and the skipped tasks between them" if branch else approval
+    return Denial(
+        "failed",
+        approval,
+        f"Airflow skipped {approval} without asking, after the Dag was edited",
+        "edited",
+        f"Clear {tasks} without Downstream and answer the request, or ask a user with permission to edit "
+        f"Variables to mark {approval} as successful. Then clear this task.",
+    )
+
+
+def fail_for_unknown_choice(approval: str, branch: str, made_in: OtherVersion | None) -> Denial:
+    """Fail a task that is on a path of which it is unknown whether it was chosen."""
+    is_version_gone = made_in is not None and made_in.graph is None
+    problem = "that version is no longer stored" if is_version_gone else "its paths have changed since"
+    return Denial(
+        "failed",
+        approval,
+        f"{branch} made its choice in an earlier version of the Dag, and {problem}",
+        "edited",
+        f"Clear {branch} without Downstream, so that it chooses again, together with any skipped approvals "
+        "after it. Then clear this task.",
+    )
+
+
+def fail_for_new_branch(approval: str, branch: str) -> Denial:
+    """Fail a task after a branch that has not made its choice yet."""
+    return Denial(
+        "failed",
+        approval,
+        f"the branch {branch} was added or renamed during this run, and has not made its choice",
+        "edited",
+        f"Clear this task after {branch} has run successfully.",
+    )
+
+
+def fail_for_unmatched_items(approval: str, task_id: str) -> Denial:
+    """Fail a mapped task of which it is unknown which instances belong to the rejected items."""
+    return Denial(
+        "failed",
+        approval,
+        f"{task_id} was added or renamed after {approval} was decided, so their items cannot be matched",
+        "edited",
+        f"Clear one instance of {approval} without Downstream, and answer it again. Then clear this task.",
+    )
+
+
+def fail_for_new_dependency(skip: Denial, task_id: str) -> Denial:
+    """Fail a task that only an edit of edges or trigger rules would skip."""
+    return Denial(
+        "failed",
+        skip.approval,
+        f"the Dag was edited during this run, and {task_id} now depends on a path that did not run: "
+        f"{skip.reason}",
+        "edited",
+        "Revert the edit and clear this task, or mark it as skipped if it should not run.",
+    )
