@@ -310,13 +310,17 @@ model-retries: $(FAB_ENV) ## Run histories in which a retry meets a changed worl
 compare: $(FAB_ENV) ## Compare with the standard provider (ARGS="--minutes 30 --seed 7")
 	@$(FAB_BIN)/python -m tests.model.reference $(ARGS)
 
+model-edits: $(FAB_ENV) ## Run histories that edit the Dag during a run (ARGS="--minutes 20")
+	@$(FAB_BIN)/python -m tests.model.generated.edits $(ARGS)
+
 model-mutations: $(FAB_ENV) ## Report which deliberate bugs the tests find (ARGS="--help")
 	@$(FAB_BIN)/python scripts/mutations.py $(ARGS)
 
 chaos: $(DEV_ENV) ## Kill components at random while requests run (ARGS="--help")
 	@$(BIN)/python -m tests.chaos $(ARGS)
 
-.PHONY: patch-releases test-newest test-language coverage model-long model-retries compare model-mutations chaos
+.PHONY: patch-releases test-newest test-language coverage model-long model-retries model-edits compare \
+	model-mutations chaos
 
 # -- Documentation and benchmarks
 

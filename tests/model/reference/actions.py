@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from datetime import timedelta
 
+from tests.model.reference import edits
 from tests.model.reference.comparison import FAILED
 from tests.model.reference.dags import POKE_INTERVAL, TIMEOUT
 from tests.model.reference.plans import Node
@@ -137,48 +137,24 @@ def mark_failed_task(comparison):
 
 
 def edit_dag(comparison):
-    """Add, rename or remove a task while the runs are active."""
+    """Deploy an edit, while the runs are active or after they have finished."""
     choose, nodes = comparison.random, list(comparison.nodes.values())
-    fixed = {name for node in nodes for name in node.arguments.get("options", ())}
-    fixed |= {name for node in nodes if node.is_mapped for name in node.parents}
+    fixed = {name for node in nodes if node.is_mapped for name in node.parents}
     free = [
         node
         for node in nodes
         if not node.is_mapped and node.name not in fixed and node.kind not in ("list", "setup", "teardown")
     ]
-    if not free or comparison.diverged or comparison.handoff.state() != "running":
+    if not free or comparison.diverged:
         return False
     node, name = choose.choice(free), f"new_{len(comparison.log)}"
-    edits = (_add_before, _add_before, _add_after, _rename, *([_remove] if node.parents else ()))
-    edit = choose.choice(edits)
-    kind = choose.choice(("sensor", "sensor", "work", "approval"))
-    edited = list(edit(nodes, node, Node(name, kind)))
+    edit = choose.choice(edits.list_edits(nodes, node))
+    edited = edit(nodes, node, Node(name, choose.choice(("sensor", "sensor", "work", "approval"))))
     changed = [one for one in edited if one not in nodes]
     comparison.log.append(f"edit {edit.__name__} {node.name}: {'; '.join(map(str, changed))}")
     comparison.edited |= {one.name for one in changed}
     comparison.deploy(edited)
     return True
-
-
-def _add_before(nodes, node, new):
-    return [new, *(replace(one, parents=(*one.parents, new.name)) if one is node else one for one in nodes)]
-
-
-def _add_after(nodes, node, new):
-    return [*nodes, replace(new, parents=(node.name,))]
-
-
-def _rename(nodes, node, new):
-    return [*_remove(nodes, node, None, (new.name,)), replace(node, name=new.name)]
-
-
-def _remove(nodes, node, _new, successors=None):
-    for one in nodes:
-        if node.name in one.parents:
-            parents = {*one.parents, *(successors or node.parents)} - {node.name}
-            yield replace(one, parents=tuple(sorted(parents)))
-        elif one is not node:
-            yield one
 
 
 #: The actions, with their relative frequency.

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import re
 from dataclasses import dataclass, field
 from datetime import timedelta
 
 from airflow.providers.standard.operators.empty import EmptyOperator
-from airflow.sdk import DAG, task, task_group
+from airflow.sdk import DAG, TaskGroup, task, task_group
+from pydantic import create_model
 from tests.model.reference.plans import LISTS, SMALL
 
 try:
@@ -77,6 +79,21 @@ def _operator(provider, kind, subclass):
     return type(base)(f"{subclass.title()}Check", (base,), members) if subclass else base
 
 
+#: The fields of each version of the model ``Invoice``.
+_MODELS = {"plain": {"amount": (int, 7)}, "with_memo": {"amount": (int, 7), "memo": (str | None, None)}}
+
+
+def _define_proposal(version):
+    """Define ``Invoice`` as a version of the Dag file does, and return a function that creates one."""
+    globals()["Invoice"] = model = create_model("Invoice", __module__=__name__, **_MODELS[version])
+
+    def propose():
+        return model()
+
+    propose.__annotations__["return"] = model
+    return propose
+
+
 def _large(item):
     if item == SMALL:
         raise AirflowSkipException
@@ -86,7 +103,7 @@ def _large(item):
 class _Builder:
     def __init__(self, provider, world, received):
         self.provider, self.world, self.received = provider, world, received
-        self.outputs = {}
+        self.outputs, self.groups = {}, {}
 
     def add_group(self, members):
         @task_group(prefix_group_id=False)
@@ -97,12 +114,19 @@ class _Builder:
         each.expand(item=self.input(members[0].group))
 
     def add(self, node, item=None):
+        group_id = node.name.rpartition(".")[0]
+        if group_id and group_id not in self.groups:
+            self.groups[group_id] = TaskGroup(group_id, prefix_group_id=False)
+        with self.groups.get(group_id, contextlib.nullcontext()):
+            self.add_task(node, item)
+
+    def add_task(self, node, item):
         if node.kind == "empty":
             EmptyOperator(task_id=node.name, trigger_rule=node.rule)
             return
         if node.kind in ("choice", "gate"):
             decorator = task.branch if node.kind == "choice" else task.short_circuit
-            decorator(task_id=node.name)(lambda: node.arguments["result"])()
+            decorator(task_id=node.name, trigger_rule=node.rule)(lambda: node.arguments["result"])()
             return
         self.outputs[node.name] = output = self.request(node, item) if node.asks else self.work(node, item)
         if node.kind in ("setup", "teardown"):
@@ -149,6 +173,8 @@ class _Builder:
         arguments = {"task_id": node.name, "trigger_rule": node.rule, **node.arguments}
         if "response_timeout" in arguments:
             arguments["response_timeout"] = TIMEOUT
+        if node.model and self.provider.__name__.startswith("airflow_handoff"):
+            return task.approval(subject="Pay?", **arguments)(_define_proposal(node.model))()
         if node.kind == "form":
             arguments["options"] = ["Send", "Hold"]
         if node.expand:

@@ -13,6 +13,7 @@ LISTS = {"items": ["rent", "fuel", "food"], "regions": ["eu", "us"], "apps": ["w
 #: The item that needs no approval if a request expands over ``large:items``.
 SMALL = "fuel"
 REQUESTS = ("approval", "branch", "form", "entry")
+BRANCHES = ("branch", "choice", "gate")
 #: The kinds of subclass. Another one, ``recording``, lets a rejection skip nothing.
 SUBCLASSES = (None, "plain", None, "overriding")
 _WAITING_RULES = ("all_success", "none_failed", "none_failed_min_one_success")
@@ -31,6 +32,8 @@ class Node:
     :param items: how its items relate to those of the request ``ask``. If they are ``matched``, exactly the
         approved ones must run. If they are ``unmatched``, a rejection may skip all. With ``all_or_none``, the
         trigger rule makes Airflow skip all.
+    :param model: the model of the result, if Handoff's task is a ``@task.approval``.
+    :param origin: its first name, if an edit has renamed it.
     """
 
     name: str
@@ -43,6 +46,19 @@ class Node:
     items: str | None = None
     subclass: str | None = None
     arguments: dict = field(default_factory=dict)
+    model: str | None = None
+    origin: str | None = None
+
+    @property
+    def identity(self):
+        """The name that stays the same in every version of the Dag."""
+        return self.origin or self.name
+
+    @property
+    def targets(self):
+        """The task that each option of a HITL branch chooses."""
+        mapping = self.arguments.get("options_mapping", {})
+        return {option: mapping.get(option, option) for option in self.arguments.get("options", ())}
 
     @property
     def asks(self):

@@ -89,6 +89,17 @@ class Run:
                     found[ti.map_index] = Request(_state(ti), *shown, (row.chosen_options or [None])[0])
         return found
 
+    def read_question(self, task_id, index):
+        """Return the subject and the body of a request, if it has opened."""
+        with create_session(scoped=False) as session:
+            row = session.get(HITLDetail, self.airflow.task_instance(self.dag_id, task_id, index).id)
+            return f"{row.subject} {row.body}" if row else ""
+
+    def read_note(self, task_id, index):
+        """Return the note of a task instance."""
+        path = f"dagRuns/R/taskInstances/{task_id}" + (f"/{index}" if index >= 0 else "")
+        return self.call("admin", "GET", path, None).json()["note"]
+
 
 def _state(ti):
     return "pending" if ti.state in SUSPENDED else ti.state and str(ti.state)

@@ -19,7 +19,12 @@ def plans_for(seed, short=False):
 
 def run(airflow, plan):
     """Run one history with both providers."""
-    comparison, failure, details = Comparison(airflow, plan), None, ""
+    return run_and_report(Comparison(airflow, plan), play, "compare")
+
+
+def run_and_report(comparison, play, make_target):
+    """Call *play* with a history of two runs, and return the result."""
+    plan, failure, details = comparison.plan, None, ""
     try:
         play(comparison)
     except Violation as error:
@@ -28,6 +33,6 @@ def run(airflow, plan):
         failure, details = type(error).__name__, traceback.format_exc()
     steps = sum(not line.startswith(" ") for line in comparison.log)
     options = f"--seed {plan.seed} --only {plan.number}{' --short' * plan.short}"
-    replay = f'Replay it with: make compare ARGS="{options}"'
+    replay = f'Replay it with: make {make_target} ARGS="{options}"'
     report = "\n".join([str(plan), *comparison.log, details, replay]) if failure else ""
     return Result(plan, comparison.reached, steps, failure, report)

@@ -1,0 +1,7 @@
+"""Run histories with edits of the Dag until a time budget is spent."""
+
+import sys
+
+from tests.model.command import main
+
+sys.exit(main(__package__))
