@@ -78,7 +78,7 @@ a { color: #3c5c89; }
 </style>
 </head>
 <body>
-<div class="page">
+<div class="page" role="main">
 {% if handoff.news %}
 <div class="card news">{% for line in handoff.news %}<p>{{ line }}</p>{% endfor %}</div>
 {% endif %}
@@ -138,7 +138,7 @@ Nothing happens until you confirm on the page that they open.</p>
 {% endif %}
 </div>
 {% if handoff.tables %}
-<div class="card body rows">{{ handoff.tables_html|safe }}</div>
+<div class="card body rows" role="region" aria-label="Tables">{{ handoff.tables_html|safe }}</div>
 {% endif %}
 </body>
 </html>

@@ -154,16 +154,16 @@ def _describe_row(correction: Correction, table: PatchedRows, formats: Formats) 
         old_amount = sums.format_row_amounts(table.index, review.before[key], formats)
         amount = f"keeps {old_amount}" if old_amount else ""
     return ChangedRow(
-        key, review.format_row_label(key), summarize_row(table.index, row, formats, max_cells=2), amount, cell
+        key, review.format_row_label(key), _summarize_row(table.index, row, formats), amount, cell
     )
 
 
-def summarize_row(index: TableIndex, row: Row, formats: Formats, max_cells: int) -> str:
-    """Return the first cells of a row apart from its key and its amounts, by which users recognize it."""
+def _summarize_row(index: TableIndex, row: Row, formats: Formats) -> str:
+    """Return the first two cells of a row apart from its key and its amounts, by which users recognize it."""
     review = index.review
     omitted_columns = {*review.table.key_columns, *review.table.hidden, *sums.list_amount_columns(index)}
     texts: list[str] = []
     for name in review.columns:
-        if len(texts) < max_cells and name not in omitted_columns and not values.is_empty(row.get(name)):
+        if len(texts) < 2 and name not in omitted_columns and not values.is_empty(row.get(name)):
             texts.append(truncate_at_word(review.format_cell(name, row[name], formats), 40))
     return " · ".join(texts)

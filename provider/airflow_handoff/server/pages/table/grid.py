@@ -17,7 +17,7 @@ from airflow_handoff.server.pages.drafts.table_draft import (
     is_editable,
 )
 from airflow_handoff.server.pages.request.controls import Control
-from airflow_handoff.server.pages.table import bulk, change_groups, common_values, sums, values
+from airflow_handoff.server.pages.table import bulk, common_values, sums, values
 from airflow_handoff.server.pages.table.index import PatchedRows, TableIndex
 from airflow_handoff.server.pages.table.paging import Paging
 from airflow_handoff.server.pages.table.selection import RowSelection
@@ -43,7 +43,7 @@ class GridCell(NamedTuple):
 class GridLine(NamedTuple):
     """A row to render.
 
-    :param about: Its first cell and its amount, which a narrow screen shows below its name.
+    :param about: Its amount, which a narrow screen shows below its name.
     :param checkbox: The name of the control that excludes it, if it has one.
     :param reason: Why it is excluded. It is ``None`` if it is not.
     """
@@ -230,16 +230,15 @@ class Grid:
         name = key
         if self.heading:
             name = review.format_cell(self.heading, row.get(self.heading), self.formats)
-        summary_parts = [
-            change_groups.summarize_row(self.index, row, self.formats, max_cells=1),
-            sums.format_row_amounts(self.index, row, self.formats),
-        ]
+        # The first column is on the screen anyway.
+        is_amount_first = not set(self.columns[:1]).isdisjoint(sums.list_amount_columns(self.index))
+        about = "" if is_amount_first else sums.format_row_amounts(self.index, row, self.formats)
         cells = list(self._iter_cells(number, key))
         reason = self.patch.excluded.get(key)
         return GridLine(
             key,
             name,
-            "\n".join(filter(None, summary_parts)),
+            about,
             cells,
             review.classify_difference(key),
             checkbox,
