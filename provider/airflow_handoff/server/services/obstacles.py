@@ -130,9 +130,8 @@ def _check_dag_edit(outlook: Outlook) -> Obstacle | None:
     return Obstacle(
         code="work_blocked",
         title="Later tasks cannot run",
-        detail=f"Whatever the answer, the tasks that need this request will not start, because {problem}.",
-        remedy="The Dag's owner can follow the note of a task that is stopped. An answer is still "
-        "accepted, and stands unless this task is cleared too.",
+        detail=f"Whatever the answer, tasks that need this request will not run, because {problem.reason}.",
+        remedy=problem.remedy,
     )
 
 

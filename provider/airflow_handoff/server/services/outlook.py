@@ -11,17 +11,27 @@ from airflow_handoff._schema.formats import FormatTooNew
 from airflow_handoff._store import stages, starts
 from airflow_handoff.hitl.guards import forecast
 from airflow_handoff.hitl.guards.blocked_work import BlockedWork, find_blocked_work
-from airflow_handoff.hitl.guards.consequences import Consequences, OpenRequest
-from airflow_handoff.hitl.guards.graph import Graph, UnreadableDag
+from airflow_handoff.hitl.guards.consequences import Consequences, OpenRequest, TaskStates
+from airflow_handoff.hitl.guards.graph import Graph, Node, UnreadableDag
 from airflow_handoff.hitl.presentation.next_steps import Survivors
 from airflow_handoff.server.services.lists import approval_keys
 from airflow_handoff.server.services.request import StoredRequest
-from airflow_handoff.server.services.tasks.starts import find_denial_after_edit
+from airflow_handoff.server.services.tasks.starts import find_denial_after_edit, may_be_edited
 from airflow_handoff.server.services.users.identity import resolve_account
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
     from airflow_handoff.server.services.users.identity import SignedUser
+
+
+class EditProblem(NamedTuple):
+    """What an edit of the Dag does to an open request.
+
+    :param reason: A clause that follows "because".
+    """
+
+    reason: str
+    remedy: str
 
 
 class Prediction(NamedTuple):
@@ -30,14 +40,14 @@ class Prediction(NamedTuple):
     :param forecasts: The effect of each option on the direct downstream tasks.
     :param unaffected: The downstream tasks that run after every answer.
     :param survivors: For each option, the later tasks that run although it stops the tasks before them.
-    :param edit_problem: Why the start check stops the tasks that need the request, after an edit of the Dag.
+    :param edit_problem: Why the tasks that need the request cannot run after an edit of the Dag.
     """
 
     forecasts: Mapping[str, forecast.Forecast]
     unaffected: tuple[str, ...] = ()
     blocked: BlockedWork | None = None
     survivors: Mapping[str, Survivors] | None = None
-    edit_problem: str | None = None
+    edit_problem: EditProblem | None = None
 
 
 class Outlook:
@@ -69,9 +79,19 @@ class Outlook:
             return Prediction({})
         if graph is None or record.task_id not in graph.nodes or graph.nodes[record.task_id].loop:
             return Prediction({})
-        if denial := find_denial_after_edit(version_info, graph, record):
-            return Prediction({}, edit_problem=denial.reason)
         task_states = stages.read_task_states(record, *_list_relevant_tasks(graph, record.task_id))
+        node = graph.nodes[record.task_id]
+        if may_be_edited(version_info, record) and (parent_id := _find_skipped_parent(node, task_states)):
+            reason = f"this request now needs the skipped task {parent_id}, so Airflow will skip it too"
+            remedy = (
+                f"The Dag's owner can clear the task that skipped {parent_id} with Downstream, to ask again."
+            )
+            return Prediction({}, edit_problem=EditProblem(reason, remedy))
+        if denial := find_denial_after_edit(version_info, graph, record):
+            remedy = (
+                "The Dag's owner can follow the note of a task that is stopped. An answer is still accepted."
+            )
+            return Prediction({}, edit_problem=EditProblem(denial.reason, remedy))
         return predict_run(graph, record.task_id, question, frozenset(task_states.items()))
 
     @property
@@ -88,6 +108,15 @@ class Outlook:
             if task_id in blocked.suspects
         ]
         return blocked._replace(failed=tuple(failed_names))
+
+
+def _find_skipped_parent(node: Node, task_states: TaskStates) -> str | None:
+    """Return a skipped parent that a request needs. Airflow applies its trigger rule again on resuming."""
+    if node.trigger_rule != "all_success":
+        return None
+    return next(
+        (name for name in sorted(node.parents) if set(task_states.get(name, ())) == {"skipped"}), None
+    )
 
 
 # A task can have thousands of children. Each version of a Dag has one graph object.

@@ -48,12 +48,16 @@ def find_denial(versions: RunVersions, record: RequestRecord) -> Denial | None:
     return denial
 
 
+def may_be_edited(current: starts.EffectiveVersion, record: RequestRecord) -> bool:
+    """Return whether the Dag version of a task instance is newer than its run."""
+    return bool(current.created_at and record.run_after and current.created_at > record.run_after)
+
+
 def find_denial_after_edit(
     current: starts.EffectiveVersion, graph: Graph, record: RequestRecord
 ) -> Denial | None:
     """Return why an edit of the Dag would stop an open request, and so stops the tasks that need it."""
-    is_version_newer = current.created_at and record.run_after and current.created_at > record.run_after
-    if not (is_version_newer and graph.upstream_deciders.get(record.task_id)):
+    if not (may_be_edited(current, record) and graph.upstream_deciders.get(record.task_id)):
         return None
     denial = find_denial(RunVersions(current, graph), record)
     return denial if denial is not None and denial.cause == "edited" else None
