@@ -136,7 +136,8 @@ def stays_skipped(task):
 
     def excludes(request):
         if request.kind == "branch" and request.name in task.node.parents:
-            return comparison.handoff.requests(request.name)[-1].choice not in (None, name)
+            choice = comparison.handoff.requests(request.name)[-1].choice
+            return choice is not None and request.targets[choice] != name
         return task.rejected(request) and task.is_target_of(request)
 
     is_new = name in comparison.edited | comparison.cleared

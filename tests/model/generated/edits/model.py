@@ -32,8 +32,12 @@ def find_stopped_tasks(nodes, verdicts, *, branches=True, starting=None):
                 )
         elif verdict is not None or (branches and is_reached):
             excluded = _find_excluded(nodes, node, children, verdict)
-            stopped |= {one for one in excluded if one == starting or nodes[one].rule != "one_success"}
+            stopped |= {one for one in excluded if one == starting or not _may_have_run(nodes[one])}
     return stopped
+
+
+def _may_have_run(node):
+    return node.rule == "one_success" and len(node.parents) > 1 and not node.asks
 
 
 def _is_stopped_by_rule(node, stopped):
