@@ -76,7 +76,10 @@ MUTATIONS = {
     ),
     "late-answer-accepted": ("deadline is not None and arrived_at > deadline", "False"),
     "timeout-ignores-tickets": ('if unprocessed.get("tickets"):', "if False:"),
-    "timeout-overrules-users": ("if not overruled_users:", "if True:"),
+    "timeout-overrules-users": (
+        "if not explanation:\n            return self._apply",
+        "if True:\n            return self._apply",
+    ),
     # Skipping
     "majority-is-one": ("instances // 2 + 1", "1"),
     "rejection-skips-first-index": (
@@ -89,6 +92,7 @@ MUTATIONS = {
 }
 
 _TABLES = ("tests/unit/guards",)
+_RETRIES = ("tests/model/test_changing_retries.py", "-k")
 _STARTS = ("tests/model/test_start_check.py", "-k")
 _FAILURES = ("tests/model/test_guard_failures.py", "-k")
 _ROWS = ("tests/model/test_generated_tables.py",)
@@ -98,6 +102,25 @@ _EXPORT = ("tests/model/test_export_generated.py",)
 _PROMISE = ("tests/unit/results/test_promise.py",)
 #: Mutations that particular tests must notice, with the arguments for pytest.
 TESTS = {
+    # Retries
+    "rule-overrides-users": ("    return not events\n", "    return True\n", (*_RETRIES, "rule_does_not")),
+    "overtaken-approval-decides": ("and event in assessment.overtaken", "and False", (*_RETRIES, "veto")),
+    # Permissions and joins
+    "marked-approval-is-bypassed": (
+        "NOT_ASKED) and decision.routing is None",
+        "NOT_ASKED)",
+        ("tests/model/test_conditional_approvals.py", "-k", "chosen_approval_as_skipped"),
+    ),
+    "viewer-may-withdraw": (
+        "return is_requester and apiserver.may_access(",
+        "return is_requester or apiserver.may_access(",
+        ("tests/model/test_withdrawal.py", "-k", "viewer"),
+    ),
+    "delegate-fills-no-slot": (
+        "[vote.counts_for for vote in votes if vote.approved]\n    return min(",
+        "[vote.respondent for vote in votes if vote.approved]\n    return min(",
+        ("tests/unit/operators/test_rules.py", "-k", "delegate"),
+    ),
     # Tables
     "excluded-change-released": (
         "self._old_positions[key], cells={})",

@@ -128,6 +128,17 @@ def test_a_superseded_run_does_not_pay(airflow, build):
     assert run.paid == ["A"]
 
 
+def test_marking_the_chosen_approval_as_skipped_does_not_bypass_it(airflow):
+    def build():
+        branch, payment = choose("ask"), pay.override(trigger_rule="none_failed")("A")
+        branch >> ask(fail_on_reject=True) >> add_step("prepare") >> payment
+        branch >> add_step("auto") >> payment
+
+    run = Payments(airflow, build)
+    assert run.mark("ask", "skipped").is_success
+    assert (run.state("ask"), run.paid) == ("skipped", [])
+
+
 @pytest.mark.full
 def test_a_timeout_that_skips_bypasses_the_approval(airflow):
     run = Payments(airflow, lambda: add_shortcut(**SKIP_AFTER_AN_HOUR))

@@ -5,6 +5,8 @@ from __future__ import annotations
 from datetime import timedelta
 
 import pytest
+from airflow.providers.fab.auth_manager.models import Role, User
+from airflow.utils.session import create_session
 from tests.model.delayed_answers import start_pending_run
 from tests.model.generated.stalls import replace_event_with_timeout
 from tests.model.run import Forms
@@ -72,3 +74,17 @@ def test_a_late_withdrawal_is_refused(airflow, run):
     assert withdraw(run).status_code == 409
     pass_deadline(run)
     assert run.state("pay") == "success"
+
+
+def test_requester_who_has_become_a_viewer_cannot_withdraw(airflow, run):
+    action, values = next(form for form in Forms(read_page(run)).forms if "withdraw" in form[0])
+    with create_session(scoped=False) as session:
+        requester = session.get(User, airflow.user_ids["rita"])
+        roles = [role.id for role in requester.roles]
+        requester.roles = list(session.get(User, airflow.user_ids["viewer"]).roles)
+    try:
+        response = airflow.call("rita", "POST", action, data=values)
+    finally:
+        with create_session(scoped=False) as session:
+            session.get(User, airflow.user_ids["rita"]).roles = [session.get(Role, role) for role in roles]
+    assert (response.status_code, run.state()) == (403, "pending")

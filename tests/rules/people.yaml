@@ -58,6 +58,16 @@
   - {ada: Approve, is: refused, because: voted, says: mira for ada approved}
   - {grace: Approve, is: approved}
 
+- why: A delegate fills the slot of their delegator's group.
+  stands_in: [{who: mira, for: zoe, until: 1h}]
+  ask:
+    groups:
+    - {name: finance, users: [ada, grace], required: 1}
+    - {name: security, users: [zoe], required: 1}
+  then:
+  - {ada: Approve, is: counted}
+  - {mira: Approve, is: approved}
+
 - why: A delegator can override their delegate's vote.
   stands_in: [{who: mira, for: ada, until: 1h}]
   ask: {assigned_users: [ada, grace], required_approvals: 2, required_rejections: 2}

@@ -75,7 +75,7 @@ class UnusedReplies:
 
     def _apply_reply(self, state: RequestState, reply: PastEvent) -> QuestionRecord | None:
         """Return how a call has ended, or ``None`` if the reply is no longer valid."""
-        if reply.outcome == "timed_out":
+        if reply.timeout_outcome == "timed_out":
             return QuestionRecord(answer=None, reason=f"no answer was received in try {reply.try_number}.")
         if reply.kind == "timeout":
             options = recovery.get_timeout_options(state, reply)

@@ -165,12 +165,12 @@ def log_lost_answer(
 
 def get_timeout_options(state: RequestState, timeout: PastEvent) -> tuple[str, ...]:
     """Return what a recorded timeout has chosen. Its record lacks that if the task pushes no result."""
-    implied_options = _OPTIONS_BY_OUTCOME.get(timeout.outcome or "")
+    implied_options = _OPTIONS_BY_OUTCOME.get(timeout.timeout_outcome or "")
     return timeout.answer.chosen_options or implied_options or state.defaults or ()
 
 
 def _can_repeat_timeout(runner: Runner, state: RequestState, timeout: PastEvent) -> bool:
-    has_chosen = timeout.outcome != "timed_out"
+    has_chosen = timeout.timeout_outcome != "timed_out"
     if not timeout.matches_question(state):
         changed = "the question has"
     elif has_chosen and get_timeout_options(state, timeout) != timeouts.find_timeout_action(state).options:
@@ -189,9 +189,9 @@ def _repeat_timeout(runner: Runner, state: RequestState, timeout: PastEvent) -> 
     state = transitions.assume_notified(
         transitions.set_deadline(state, min(timed_out_at, utcnow())), utcnow()
     )
-    if timeout.outcome == "timed_out":
+    if timeout.timeout_outcome == "timed_out":
         reason = f"no decision was made in try {timeout.try_number}."
-        runner.end_by_timeout(state, reason, is_skipped=timeout.code is None)
+        runner.end_by_timeout(state, reason, is_skipped=timeout.error_name is None)
     event: dict[str, Any] = {"error": "The response timeout has passed.", "error_type": "timeout"}
     if state.policy is None:  # Airflow has answered with the defaults, and a subclass expects that event.
         values = get_default_values(state.question.form)

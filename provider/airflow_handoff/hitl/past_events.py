@@ -39,8 +39,8 @@ _OPTIONAL_FIELDS = (
     "is_correction",
     "rejects",
     "lacks_values",
-    "outcome",
-    "code",
+    "timeout_outcome",
+    "error_name",
 )
 
 
@@ -60,7 +60,7 @@ class PastEvent:
     :param is_correction: Whether the answer has changed a form value.
     :param rejects: Whether the answer has rejected the request or its round, by the rules at the time.
     :param lacks_values: Whether its form values are unknown, so that it cannot count.
-    :param outcome: How a timeout has ended the request. *code* is the error with which it failed the task.
+    :param timeout_outcome: How a timeout has ended the request, and *error_name* how it failed the task.
     """
 
     answer: Answer
@@ -77,8 +77,8 @@ class PastEvent:
     is_correction: bool = False
     rejects: bool = False
     lacks_values: bool = False
-    outcome: str | None = None
-    code: str | None = None
+    timeout_outcome: str | None = None
+    error_name: str | None = None
 
     @property
     def user_name(self) -> str:

@@ -172,7 +172,7 @@ def _convert_outcome(
     if details.outcome == "withdrawn":  # The API server may have stopped before it wrote its own entry.
         yield PastEvent(ending, kind="withdrawal")
     elif details.timedout or details.outcome == "timed_out":
-        timeout = PastEvent(ending, kind="timeout", outcome=details.outcome, code=details.code)
+        timeout = PastEvent(ending, kind="timeout", timeout_outcome=details.outcome, error_name=details.code)
         yield _add_recovery_record(timeout, details.recovery)
 
 
