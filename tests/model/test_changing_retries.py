@@ -29,6 +29,7 @@ def assert_timeout_names(history, user):
     history.take_step(Step("time_out"))
     assert (history.read_task().state, history.world.work) == ("failed", [])
     assert f"because {user} had objected" in str(history.airflow.last_error)
+    assert "approve_if can then decide" in str(history.airflow.last_error)
 
 
 @pytest.mark.parametrize(

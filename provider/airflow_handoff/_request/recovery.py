@@ -209,7 +209,13 @@ def explain_overruled_users(
     seen_try = None if is_rescheduled else runner.context["ti"].try_number
     events = _parse_unprocessed_answers(unprocessed)
     objections = assess_past_events(events, state, call=runner.call, seen_try=seen_try).against_timeout
-    return describe_overruled_users(state, objections) if objections else ""
+    if not objections:
+        return ""
+    explanation = describe_overruled_users(state, objections)
+    policy = runner.arguments.effective_policy
+    if policy.callables.get("approve_if") or policy.fields.get("approve_if"):
+        explanation += " If the question has changed, approve_if can then decide it without asking."
+    return explanation
 
 
 def _parse_unprocessed_answers(unprocessed: plugin_calls.UnprocessedAnswers) -> list[PastEvent]:
