@@ -181,6 +181,7 @@ def test_narrow_terminal_does_not_wrap_references(
     shown = run("pending").output
     assert name in shown
     assert "\N{HORIZONTAL ELLIPSIS}" not in shown
+    assert max(map(len, shown.splitlines())) <= 60
 
 
 def test_respondent_filter_implies_answered(server: ScriptedServer) -> None:
