@@ -34,10 +34,11 @@ def _describe_quorum(request: RequestTask) -> str:
     required = request.arguments.get("required_approvals")
     if not is_literal(required):
         return f"{describe_deciders(rules, collectives)}; how many {UNKNOWN}"
-    if required != "all":
-        return describe_deciders(rules, collectives) + _describe_other_assignees(rules)
-    if not any(user in collectives for user in rules.first):
-        return describe_deciders(resolution.expand_all_approvals(rules, request.arguments), collectives)
+    if required != "all" or not any(user in collectives for user in rules.first):
+        rules = resolution.expand_all_approvals(rules, request.arguments)
+        return (
+            describe_deciders(rules, collectives) + _describe_other_assignees(rules) + _describe_total(rules)
+        )
     later_steps = describe_deciders(rules, collectives).split("; later ")[1:]
     return "; later ".join([f"all of {join_with_and([user.name for user in rules.first])}", *later_steps])
 
@@ -49,6 +50,14 @@ def _describe_other_assignees(rules: Rules) -> str:
     if names and needed_approvals(rules) == sum(group.required for group in rules.groups):
         return f"; {join_with_and(names)} can also reject"
     return ""
+
+
+def _describe_total(rules: Rules) -> str:
+    """Keep "ada and bob; later also cleo" from reading as three approvals."""
+    needed = needed_approvals(rules)
+    has_later_users = any(step.people for step in rules.levels)
+    needs_everyone = needed > 1 and 0 < len(rules.first) <= needed
+    return f"; {needed} approvals in all" if has_later_users and needs_everyone else ""
 
 
 def _build_rules(request: RequestTask) -> tuple[Rules, list[Respondent]]:

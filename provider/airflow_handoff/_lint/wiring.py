@@ -180,12 +180,15 @@ def find_ignored_answers(request: RequestTask) -> Problems:
     )
     if not refusals or not children:
         return
-    for task in request.task.get_flat_relatives(upstream=False):
+    later_tasks = request.task.get_flat_relatives(upstream=False)
+    for task in later_tasks:
         can_branch = task.inherits_from_skipmixin or task.task_type == "LoopGateOperator"
         if can_branch or tasks.may_read_output(task, request.task_id):
             return
     reason = f"no task reads the answer to {request.task_id}"
-    yield request.task, f"{children[0]} also runs after {refusals[0]!r}, because {reason}."
+    working_ids = sorted(task.task_id for task in later_tasks if _does_work(task))
+    name = next((child for child in children if child in working_ids), (working_ids or children)[0])
+    yield request.task, f"{name} also runs after {refusals[0]!r}, because {reason}."
 
 
 def _list_continuing_refusals(request: RequestTask) -> list[str]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import shlex
 from pathlib import Path
 
@@ -69,9 +70,16 @@ def new_language(name: str, title: str | None, only_check: bool, as_json: bool) 
 @click.argument("folder", type=click.Path(path_type=Path, file_okay=False))
 @click.option("--sdk", help="Build with the SDK in this directory instead of copying it into the project.")
 @click.option("--dag", "native_dag", is_flag=True, help="Create a native Dag in LANGUAGE (Airflow 3.4+).")
+@click.option(
+    "--only-sdk", is_flag=True, help="Write only a copy of the SDK to FOLDER, to upgrade a project."
+)
 @json_option
-def init(language: str, folder: Path, sdk: str | None, native_dag: bool, as_json: bool) -> None:
+def init(
+    language: str, folder: Path, sdk: str | None, native_dag: bool, only_sdk: bool, as_json: bool
+) -> None:
     """Create a starter project for LANGUAGE (python, rust or go) in FOLDER.
+
+    In a Cargo workspace or below a go.work, it uses the copy of the SDK that another project has.
 
     \b
     Examples:
@@ -79,17 +87,39 @@ def init(language: str, folder: Path, sdk: str | None, native_dag: bool, as_json
       handoff init rust sales --dag
       handoff init go numbers --sdk ../sdks/go
     """
-    from airflow_handoff._scaffold.starter import SDK_COPY_PATH, write_starter
+    from airflow_handoff._scaffold.starter import (
+        SDK_COPY_PATH,
+        find_shared_sdk,
+        write_sdk_copy,
+        write_starter,
+    )
+    from airflow_handoff.bundles.sdk_copies import find_workspace
 
-    written_paths = [str(path) for path in write_starter(language, folder, sdk=sdk, native_dag=native_dag)]
+    if only_sdk and (sdk or native_dag):
+        raise click.UsageError("--only-sdk cannot be combined with --sdk or --dag.")
+    shared_sdk = None if sdk or only_sdk else find_shared_sdk(language, folder)
+    if only_sdk:
+        paths = write_sdk_copy(language, folder)
+    else:
+        paths = write_starter(language, folder, sdk=sdk, native_dag=native_dag)
+    written_paths = list(map(str, paths))
     if as_json:
         click.echo(json.dumps({"written": written_paths}, indent=2))
         return
-    sdk_folder = folder / SDK_COPY_PATH
+    sdk_folder = folder if only_sdk else folder / SDK_COPY_PATH
     own_paths = [path for path in written_paths if not Path(path).is_relative_to(sdk_folder)]
     for path in own_paths:
         click.echo(f"wrote  {path}")
     if own_paths != written_paths:
         click.echo(f"wrote  {sdk_folder}/ (a copy of the SDK)")
+    if only_sdk:
+        return
+    if shared_sdk:
+        click.echo(f"It shares the workspace's copy of the SDK, {shared_sdk}.")
+    if workspace := find_workspace(language, folder):
+        step = (
+            f"run `go work use {shlex.quote(str(folder))}`" if language == "go" else "add it to the members"
+        )
+        click.echo(f"If {os.path.relpath(workspace)} does not include it yet, {step}.")
     click.echo(f"Build it with `handoff bundle build {shlex.quote(str(folder))}`.")
     click.echo(f"See {folder / 'README.md'} for the next steps.")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import shutil
 from collections.abc import Mapping
@@ -11,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from airflow_handoff._scaffold.template import TEMPLATES_DIR, fill_placeholders, render_folder
+from airflow_handoff.bundles import sdk_copies
 from airflow_handoff.exceptions import ConformanceError
 from airflow_handoff.sdk_path import sdk_sources
 from airflow_handoff.textfile import read_yaml
@@ -27,7 +29,8 @@ def write_starter(
     """Write a working project to a new or empty folder and return its files.
 
     :param language: one of :data:`LANGUAGES`.
-    :param sdk: the folder of the SDK to build with. By default, the project gets its own copy.
+    :param sdk: the folder of the SDK to build with. By default, the project gets its own copy, unless its
+        workspace has one.
     :param native_dag: whether to create a native Dag, which has no Python Dag file.
     :raises ConformanceError: for an unknown language, a non-empty folder or an invalid name.
     """
@@ -50,6 +53,7 @@ def write_starter(
         )
     if folder.exists() and any(folder.iterdir()):
         raise ConformanceError(f"{folder} is not empty. Choose a new folder.")
+    sdk = sdk or find_shared_sdk(language, folder)
     values = {
         "project": project,
         "language": language,
@@ -78,12 +82,29 @@ def write_starter(
     return written_paths
 
 
+def find_shared_sdk(language: str, folder: Path) -> str | None:
+    """Return the SDK that the workspace around a new project already uses, relative to that project."""
+    workspace = sdk_copies.find_workspace(language, folder)
+    copies = sdk_copies.find_used_copies(language, workspace) if workspace else {}
+    return next((os.path.relpath(copy, folder.resolve()) for copy in copies), None)
+
+
+def write_sdk_copy(language: str, folder: Path) -> list[Path]:
+    """Write only a copy of the Go or Rust SDK to a new folder, and return its files.
+
+    :raises ConformanceError: for another language, or if the folder exists.
+    """
+    if not _SETTINGS_BY_LANGUAGE.get(language, {}).get("copy_sdk"):
+        raise ConformanceError(f"Only Go and Rust projects have a copy of the SDK, got {language!r}.")
+    if folder.exists():
+        raise ConformanceError(f"{folder} exists. Remove it first.")
+    return _copy_sdk(sdk_sources(language), folder)
+
+
 def write_go_module(folder: Path, project: str, sdk: str | Path) -> list[Path]:
     """Write a ``go.mod`` and ``go.sum`` that use the SDK in the folder ``sdk``, and return their paths."""
     sources = sdk_sources("go")
-    (version,) = re.findall(
-        r'^const Version = "(.+)"', (sources / "version.go").read_text(encoding="utf-8"), re.M
-    )
+    version = sdk_copies.read_sdk_version("go")
     dependencies = re.findall(r"(\S+ v\d\S+)", (sources / "go.mod").read_text(encoding="utf-8"))
     indirect_requirements = "".join(f"\t{dependency} // indirect\n" for dependency in sorted(dependencies))
     location = str(sdk)

@@ -5,11 +5,11 @@ from __future__ import annotations
 import contextlib
 import subprocess
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from airflow_handoff._platforms import get_host_platform, read_program_platform
-from airflow_handoff.bundles import interpreters, toolchains
+from airflow_handoff.bundles import go, interpreters, rust, sdk_copies, toolchains
 from airflow_handoff.bundles.metadata import (
     BundleMetadata,
     InvalidBundle,
@@ -18,22 +18,32 @@ from airflow_handoff.bundles.metadata import (
     rejected,
 )
 from airflow_handoff.bundles.readers import pack_executable, read_any, read_executable
+from airflow_handoff.bundles.toolchains import Program, ProgressReporter
 from airflow_handoff.exceptions import BundleError
 
-Compiler = Callable[[Path, str | None, Path], Path]
-ProgressReporter = Callable[[str], None]
-
-#: The compiler and the main source file, by the file that identifies the language.
-_COMPILERS: dict[str, tuple[Compiler, str]] = {
-    "go.mod": (toolchains.compile_go, "main.go"),
-    "Cargo.toml": (toolchains.compile_rust, "src/main.rs"),
+#: The function that finds a program, by its language.
+_FINDERS: dict[str, Callable[[Path, str | None, str | None], Program]] = {
+    "go": go.find_program,
+    "rust": rust.find_program,
 }
-_PYTHON_SOURCES = ("tasks.py", "main.py")
+#: The files that identify the language of a directory, in the order of precedence.
+_LANGUAGES = {
+    "go.mod": "go",
+    "Cargo.toml": "rust",
+    "tasks.py": "python",
+    "main.py": "python",
+    "go.work": "go",
+    "*.go": "go",
+}
 _MANIFEST_TIMEOUT_SECONDS = 60
 
 
 def build_bundle(
-    project: Path, platform: str | None, output: Path | None, report_progress: ProgressReporter
+    project: Path,
+    platform: str | None,
+    output: Path | None,
+    report_progress: ProgressReporter,
+    program_name: str | None = None,
 ) -> VerifiedBundle:
     """
     Build a project and replace its bundle atomically.
@@ -41,25 +51,46 @@ def build_bundle(
     :param platform: The platform of the workers. Defaults to what the toolchain builds for.
     :param output: The bundle, or its existing directory. The default is the project's ``dags`` directory for
         a native Dag, and otherwise its ``bundles`` directory.
+    :param program_name: Selects one of the programs of a Go or Rust project.
     :raises BundleError: If a step fails. An earlier bundle is then unchanged.
     """
-    project_file = _find_project_file(project)
-    python = interpreters.select_build_interpreter()
+    language, project_file = _identify_language(project)
     with tempfile.TemporaryDirectory(prefix="handoff-build-") as scratch:
-        if project_file.name in _COMPILERS:
-            compiler, source_name = _COMPILERS[project_file.name]
-            source = project / source_name
-            program, metadata = _compile_project(project, compiler, platform, Path(scratch), report_progress)
-        else:
-            source = project_file
-            program = toolchains.pack_python(project, python, Path(scratch))
-            metadata = read_any(program).metadata
-        target = _choose_target(project, program, metadata, output)
-        metadata = metadata.model_copy(update={"source": metadata.source or source.name})
-        bundle = pack_executable(program, target, metadata, source.read_bytes() if source.is_file() else b"")
-    if project_file.name in _PYTHON_SOURCES:
-        interpreters.remember_interpreter(target, python)
+        if language == "python":
+            if program_name is not None:
+                raise rejected(project, "a Python project is one program; give another its own directory")
+            python = interpreters.select_build_interpreter()
+            packed = toolchains.pack_python(project, python, Path(scratch))
+            bundle = _write_bundle(project, packed, read_any(packed).metadata, project_file, output)
+            interpreters.remember_interpreter(bundle.path, python)
+            return bundle
+        with _explain_sdk_conflict(language, project):
+            program = _FINDERS[language](project, program_name, platform)
+            executable, metadata = _compile_program(program, platform, Path(scratch), report_progress)
+        bundle = _write_bundle(program.project, executable, metadata, program.source, output)
+    if metadata.sdk.language == language and (
+        advice := sdk_copies.describe_outdated_copy(language, metadata.sdk.version or "", program)
+    ):
+        report_progress(advice)
     return bundle
+
+
+@contextlib.contextmanager
+def _explain_sdk_conflict(language: str, project: Path) -> Iterator[None]:
+    try:
+        yield
+    except BundleError as error:
+        if "exited with code" in error.reason and (advice := sdk_copies.describe_conflict(language, project)):
+            raise rejected(project, f"{error.reason}. {advice}") from error
+        raise
+
+
+def _write_bundle(
+    project: Path, program: Path, metadata: BundleMetadata, source: Path, output: Path | None
+) -> VerifiedBundle:
+    target = _choose_target(project, program, metadata, output)
+    metadata = metadata.model_copy(update={"source": metadata.source or source.name})
+    return pack_executable(program, target, metadata, source.read_bytes() if source.is_file() else b"")
 
 
 def find_conflicting_bundles(bundle: VerifiedBundle) -> list[Path]:
@@ -76,29 +107,29 @@ def find_conflicting_bundles(bundle: VerifiedBundle) -> list[Path]:
     return conflicts
 
 
-def _find_project_file(project: Path) -> Path:
-    names = (*_COMPILERS, *_PYTHON_SOURCES)
-    for name in names:
-        if (project / name).is_file():
-            return project / name
+def _identify_language(project: Path) -> tuple[str, Path]:
+    """Return the language of a directory, and the file that reveals it."""
+    for pattern, language in _LANGUAGES.items():
+        if file := next(filter(Path.is_file, project.glob(pattern)), None):
+            return language, file
     raise rejected(
         project.resolve(),
-        f"not a project, because it has none of {', '.join(names)}; create one with `handoff init`, or pack "
-        "another program with `handoff bundle pack`",
+        f"not a project, because it has none of {', '.join(_LANGUAGES)}; create one with `handoff init`, or "
+        "pack another program with `handoff bundle pack`",
     )
 
 
-def _compile_project(
-    project: Path, compiler: Compiler, platform: str | None, scratch: Path, report_progress: ProgressReporter
+def _compile_program(
+    program: Program, platform: str | None, scratch: Path, report_progress: ProgressReporter
 ) -> tuple[Path, BundleMetadata]:
-    report_progress(f"Building {project.resolve().name}" + (f" for {platform}" if platform else ""))
-    program = compiler(project, platform, Path(tempfile.mkdtemp(dir=scratch)))
+    report_progress(f"Building {program.name}" + (f" for {platform}" if platform else ""))
+    executable = program.compile(platform, Path(tempfile.mkdtemp(dir=scratch)), report_progress)
     host_platform = get_host_platform()
-    local_program = program
-    if read_program_platform(program) != host_platform:
+    local_executable = executable
+    if read_program_platform(executable) != host_platform:
         report_progress(f"Building it for this machine ({host_platform}), to read its manifest")
-        local_program = compiler(project, host_platform, Path(tempfile.mkdtemp(dir=scratch)))
-    return program, _read_manifest(project, local_program)
+        local_executable = program.compile_for_host(Path(tempfile.mkdtemp(dir=scratch)))
+    return executable, _read_manifest(program.project, local_executable)
 
 
 def _read_manifest(project: Path, program: Path) -> BundleMetadata:

@@ -36,6 +36,7 @@ def bundle() -> None:
     metavar="OS/ARCH",
     help="The workers' platform, such as linux/arm64. Defaults to this machine's.",
 )
+@click.option("--program", metavar="NAME", help="The program to build, if a Go or Rust project has several.")
 @click.option(
     "-o",
     "--output",
@@ -43,7 +44,9 @@ def bundle() -> None:
     help="The bundle file to write, or its directory. A new directory must end with /.",
 )
 @json_option
-def build(directory: Path, platform: str | None, output: str | None, as_json: bool) -> None:
+def build(
+    directory: Path, platform: str | None, program: str | None, output: str | None, as_json: bool
+) -> None:
     """Build the project in DIRECTORY with go or cargo, run it to read its manifest, and pack it.
 
     A Python project is imported with $AIRFLOW_HANDOFF_PYTHON, or else Handoff's interpreter, and packed with
@@ -54,6 +57,7 @@ def build(directory: Path, platform: str | None, output: str | None, as_json: bo
     \b
     Examples:
       handoff bundle build
+      handoff bundle build cmd/refunds
       handoff bundle build sales --platform linux/arm64 -o /opt/airflow/bundles/
     """
     from airflow_handoff._platforms import normalize_platform, read_program_platform
@@ -66,7 +70,7 @@ def build(directory: Path, platform: str | None, output: str | None, as_json: bo
     if output and output.endswith("/"):
         Path(output).mkdir(parents=True, exist_ok=True)
     output_path = Path(output) if output else None
-    built = build_bundle(directory, platform, output_path, lambda step: click.echo(step, err=True))
+    built = build_bundle(directory, platform, output_path, lambda step: click.echo(step, err=True), program)
     if built.metadata.defines_dags:
         _warn_about_extension(built.path)
     for path in find_conflicting_bundles(built):

@@ -71,7 +71,15 @@ class Attempt:
             self.supervisor.clear_xcoms(self.details)
         except Exception as error:
             return f"Cannot clear the XComs of the previous attempt: {error}"
-        if self.supervisor.is_terminated or is_native_dag_file(self._workload.dag_rel_path):
+        if self.supervisor.is_terminated:
+            return None
+        lost_fields = self.supervisor.list_lost_argument_fields(self.details)
+        if lost_fields and not self._settings.ignores_arguments:
+            return (
+                f"The program's schema version cannot represent {', '.join(lost_fields)}, so it could read "
+                "the wrong values for its arguments. Build it with a newer SDK."
+            )
+        if is_native_dag_file(self._workload.dag_rel_path):
             return None
         return self._find_option_error() or self._find_argument_error()
 

@@ -14,6 +14,10 @@ _MISSING_CAUSE = re.compile(
     r"ModuleNotFoundError\b|[\w.]*AirflowOptionalProviderFeatureException\b|AttributeError: task decorator "
     r"'(docker|kubernetes|kubernetes_cmd|pyspark|sftp_sensor|snowpark)' not found"
 )
+#: ``from google.cloud import bigquery``, if only other packages of that namespace are installed.
+_MISSING_IN_NAMESPACE = re.compile(
+    r"ImportError: cannot import name '\w+' from '([\w.]+)' \(unknown location\)"
+)
 #: A Dag that uses only the decorators imports nothing from Handoff. "hitl" is also part of "whitlist".
 _MENTION = re.compile(r"(?i:handoff)|HITL|Hitl|(?<![A-Za-z])hitl|\btask\.(approval|asking)\b")
 _FRAME_PATH = re.compile(r'^  File ".+", line', re.MULTILINE)
@@ -22,7 +26,7 @@ _FRAME_PATH = re.compile(r'^  File ".+", line', re.MULTILINE)
 def lacks_unrelated_module(failure: ImportFailure) -> bool:
     """Return whether a module is missing, and nothing suggests that the file has a request."""
     is_reraised = failure.cause.startswith("ImportError") and _MISSING_MODULE.search(failure.traceback)
-    if not (_MISSING_CAUSE.match(failure.cause) or is_reraised):
+    if not (_MISSING_CAUSE.match(failure.cause) or _MISSING_IN_NAMESPACE.match(failure.cause) or is_reraised):
         return False
     # The name of the repository's folder says nothing about a file.
     if _MENTION.search(_FRAME_PATH.sub("", failure.traceback)):
@@ -30,17 +34,26 @@ def lacks_unrelated_module(failure: ImportFailure) -> bool:
     if any("airflow_handoff" in file.parts for file in failure.frame_files):
         return False
     files = {failure.file, *filter(_is_project_file, failure.frame_files)}
-    return not any(map(_mentions_requests, files)) and find_import_folder(failure) is None
+    return not any(map(_mentions_requests, files)) and _find_own_package(failure) is None
 
 
 def find_import_folder(failure: ImportFailure) -> Path | None:
     """Return the repository's folder that has the missing module, if that module may create requests."""
     match = _MISSING_MODULE.match(failure.cause)
-    if match is None or "." in match[1]:
+    return _find_own_package(failure) if match and "." not in match[1] else None
+
+
+def _find_own_package(failure: ImportFailure) -> Path | None:
+    """Return the repository's folder with the missing module's package, if that mentions requests."""
+    match = _MISSING_MODULE.match(failure.cause) or _MISSING_IN_NAMESPACE.match(failure.cause)
+    if match is None:
         return None
+    name = match[1].partition(".")[0]
     root = failure.dags_folder.parent
-    for folder in (root, root / "plugins", root / "include", root / "config"):
-        if any(map(_mentions_requests, [folder / f"{match[1]}.py", *(folder / match[1]).rglob("*.py")])):
+    for folder in (failure.dags_folder, root, root / "plugins", root / "include", root / "config"):
+        # A repository may have its Airflow project in a folder of that name.
+        files = [] if name == "airflow" else [folder / f"{name}.py", *(folder / name).rglob("*.py")]
+        if any(map(_mentions_requests, files)):
             return folder
     return None
 

@@ -11,7 +11,7 @@ from tests.tools import require_tools
 
 from airflow_handoff._platforms import get_host_platform, read_program_platform
 from airflow_handoff._scaffold.starter import write_starter
-from airflow_handoff.bundles import toolchains
+from airflow_handoff.bundles import rust
 from airflow_handoff.bundles.index import BundleIndex, BundleNotFound
 from airflow_handoff.bundles.readers import read_executable
 from airflow_handoff.cli import handoff
@@ -74,7 +74,7 @@ def test_go_project_builds_for_another_platform(create_project):
 @pytest.mark.slow
 def test_missing_rust_target_is_named_with_its_command(create_project, monkeypatch):
     """Nothing is compiled."""
-    monkeypatch.setitem(toolchains._RUST_TARGETS, "linux/mips", "mips-unknown-linux-musl")
+    monkeypatch.setitem(rust._STATIC_TARGETS, "linux/mips", "mips-unknown-linux-musl")
     result = run_handoff("bundle", "build", create_project("rust"), "--platform", "linux/mips")
     assert "rustup target add mips-unknown-linux-musl" in result.output
 

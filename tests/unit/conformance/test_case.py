@@ -48,6 +48,19 @@ def test_dimension_coverage():
     }
 
 
+def test_each_request_that_a_case_expects_is_also_refused():
+    """Otherwise an SDK could ignore the error."""
+    cases = load_cases()
+    expectations = [message for case in cases for message in (*case.expect.messages, case.expect.end)]
+    expected = {
+        message["type"]
+        for message in expectations
+        if isinstance(message, dict) and isinstance(message.get("type"), str)
+    }
+    refused = {fault.on for case in cases for fault in case.misbehave if fault.do == "error"}
+    assert expected - refused == {"DagFileParsingResult"}  # No task is running.
+
+
 def test_target_tasks_match_cases():
     """Every task that a case uses is described, and every described task is used."""
     used = {case.task for case in load_cases() if case.task and "dag_id" not in case.start} - {"no_such_task"}

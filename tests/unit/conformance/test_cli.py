@@ -26,6 +26,7 @@ def test_list_shows_every_case():
     names = {case["case"] for case in shown}
     assert names == {
         "states/skipped", "states/skipped-exits-with-zero", "states/skipped-is-no-failure",
+        "states/skipped-refused",
     }  # fmt: skip
 
 

@@ -95,9 +95,9 @@ def test_unproven_claim_has_a_reason():
 def test_claims_are_not_checked_without_manifest():
     """Cases only pass or fail."""
     last = list(format_summary(build_report(results(), schema="2026-06-16")))[-1]
-    assert "6 passed. No manifest" in last
+    assert "7 passed. No manifest" in last
     last = list(format_summary(build_report(results(skipped="failed"), schema="2026-06-16")))[-1]
-    assert "3 passed, 3 failed. No manifest" in last
+    assert "3 passed, 4 failed. No manifest" in last
     assert "conform" not in last
 
 
@@ -149,12 +149,12 @@ def test_missing_tasks_are_listed():
     """Each task gets one line, and known failures are unaffected."""
     lacking = [replace(one, lacks_task=one.case.task == "skip") for one in results(skipped="failed")]
     reported = list(format_failures(build_report(lacking)))
-    assert reported == ["FAIL  3 cases: the target does not have the task `skip`. Skips itself."]
+    assert reported == ["FAIL  4 cases: the target does not have the task `skip`. Skips itself."]
     known = list(
         format_failures(build_report(lacking, known_failures=[KnownFailure("states/skipped*", "later")]))
     )
     assert len([line for line in known if line.startswith("KNOWN FAILURE  states/skipped")]) == 1
-    assert known[-1].startswith("    and 2 more for this reason: states/skipped")
+    assert known[-1].startswith("    and 3 more for this reason: states/skipped")
 
 
 def test_the_report_in_four_forms():
@@ -166,13 +166,13 @@ def test_the_report_in_four_forms():
         schema="2026-06-16",
     )
     data = json.loads(render_json(report))
-    assert data["tiers"]["SHOULD"]["fail"] == 3
+    assert data["tiers"]["SHOULD"]["fail"] == 4
     assert {case["verdict"] for case in data["cases"] if case["proves"] == "skipped"} == {"fail"}
     suite = ElementTree.fromstring(render_junit(report))
-    assert (suite.get("tests"), suite.get("failures"), suite.get("errors")) == ("6", "3", "0")
+    assert (suite.get("tests"), suite.get("failures"), suite.get("errors")) == ("7", "4", "0")
     page = render_html(report)
     assert "odd &lt;sdk&gt;" in page
-    assert page.count('<tr class="red">') == 3
+    assert page.count('<tr class="red">') == 4
     text = "\n".join(line for one in report.failures for line in format_case(one))
     assert "FAIL  states/skipped  (skipped, SHOULD" in text
     assert "handoff conformance explain states/skipped" in text

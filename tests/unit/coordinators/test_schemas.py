@@ -45,6 +45,27 @@ def test_translator_is_not_loaded(stage, monkeypatch, schema):
 
 
 @needs_third_schema
+@pytest.mark.parametrize(("field", "state"), [("task_id", "failed"), ("value_schema", "success")])
+def test_an_argument_that_loses_a_field_fails_the_task(stage, monkeypatch, field, state):
+    """No schema removes one yet. With a field that selects an element, the program would read another."""
+    from airflow_handoff._airflow.supervisor.task import TaskSupervisor
+
+    serialize = TaskSupervisor._serialize_response
+
+    def translate(self, message, **options):
+        body = serialize(self, message, **options)
+        for binding in body.get("ti_context", {}).get("arg_bindings") or ():
+            del binding[field]
+        return body
+
+    monkeypatch.setattr(TaskSupervisor, "_serialize_response", translate)
+    binding = {"name": "rows", "kind": "xcom", "task_id": "load", "value_schema": {"type": "array"}}
+    stage.api.arg_bindings = [binding]
+    result = stage.script("set_xcom(1); succeed()", schema=SECOND)
+    assert (result.state, bool(result.api.xcoms)) == (state, state == "success")
+
+
+@needs_third_schema
 @pytest.mark.slow
 def test_equivalent_schemas_differ_only_in_the_type_of_one_field():
     """Airflow converts no message between them."""

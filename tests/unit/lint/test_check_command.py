@@ -158,6 +158,14 @@ EXPLANATIONS = [
         lambda: ask(assigned_users="ada", escalation=EscalationStep(after="{{ 60 }}", users=step("boss"))),
         "ada; later also the users that the run computes",
     ),
+    (
+        lambda: ask(
+            assigned_users=["ada", "bob"],
+            required_approvals=2,
+            escalation=EscalationStep(after=HOUR, users="eve"),
+        ),
+        "ada and bob; later also eve; 2 approvals in all",
+    ),
     (lambda: ask(required_rejections=2), "A rejection takes 2 votes"),
     (lambda: task.approval(task_id="ask")(lambda: build_question())(), "users that the run computes"),
     (lambda: Assigning.partial(task_id="ask").expand(subject=["Pay?"]), "users that the run computes"),

@@ -63,6 +63,9 @@ def check(*arguments):
         ("import absent  # The whitlist.", 0),
         ("import unrelated_helper", 0),
         ("task.snowpark", 0),
+        ("from airflow.providers import absent", 0),
+        ("from gates.renamed import add_gate", 2),
+        ("from gates import renamed", 2),
         ("try:\n    import absent\nexcept ImportError:\n    raise ImportError('Install it.')", 0),
         ("import absent\nfrom airflow_handoff.operators.hitl import ApprovalOperator", 2),
         ("import absent\nfrom airflow.providers.standard.operators import hitl", 2),
@@ -76,6 +79,7 @@ def check(*arguments):
 )
 def test_a_missing_module_is_a_warning_unless_the_file_may_have_a_request(source, code):
     write("include/gates.py", SHARED)
+    write("dags/gates/payments.py", SHARED)
     write("dags/unrelated_helper.py", "import absent")
     write("dags/gate_helper.py", f"import absent{SHARED}")
     write("dags/load.py", HEADER + source)
@@ -93,8 +97,8 @@ def test_warnings_are_counted_and_in_the_json():
 
 
 def test_the_error_names_the_folder_of_a_shared_module():
-    write("plugins/gates.py", SHARED)
-    write("dags/load.py", f"{HEADER}import gates")
+    write("plugins/site_gates.py", SHARED)
+    write("dags/load.py", f"{HEADER}import site_gates")
     assert "Add the folder 'plugins' to PYTHONPATH" in check("dags").stderr
 
 

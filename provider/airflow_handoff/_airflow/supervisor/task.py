@@ -124,7 +124,8 @@ class TaskSupervisor(ActivitySubprocess):
         # Use a list because setting undeclared attributes on an attrs class is slow.
         self._replies: list[Reply] = []
         self._log = _worker_log.bind()  # Bind once instead of for every line.
-        self._argument_names: tuple[str, ...] = ()
+        #: The fields that each argument sets, by its name, before they are translated for the program.
+        self._argument_fields: dict[str, set[str]] = {}
         self.log_message = build_log_writer(self._get_target_loggers())
         self._lookups = Lookups(self.log_message)
         self.result_lengths = ResultLengths(workload.ti)
@@ -156,8 +157,8 @@ class TaskSupervisor(ActivitySubprocess):
         if self._replies:
             body.update(self._replies.pop().body or {})
         ti_context = body.get("ti_context") or {}
-        if self._argument_names and not ti_context.get("arg_bindings"):
-            names = ", ".join(self._argument_names)
+        if self._argument_fields and not ti_context.get("arg_bindings"):
+            names = ", ".join(self._argument_fields)
             text = (
                 f"The program does not receive the task's arguments ({names}) because "
                 "its schema version does not support them. Build it with a newer SDK, or read the "
@@ -165,6 +166,16 @@ class TaskSupervisor(ActivitySubprocess):
             )
             self.log_message(logging.WARNING, text, {})
         return body
+
+    def list_lost_argument_fields(self, details: Mapping[str, Any]) -> list[str]:
+        """Return each ``argument.field`` that the translation to the program's schema has removed."""
+        bindings = (details.get("ti_context") or {}).get("arg_bindings") or ()
+        return [
+            f"{binding['name']}.{field}"
+            for binding in bindings
+            for field in sorted(self._argument_fields.get(binding["name"], set()) - binding.keys())
+            if field not in ("value_schema", "from_default")  # These do not select the value.
+        ]
 
     def clear_xcoms(self, details: Mapping[str, Any]) -> None:
         """Delete the XComs of earlier attempts, which Airflow's SDKs expect the supervisor to do."""
@@ -183,7 +194,9 @@ class TaskSupervisor(ActivitySubprocess):
     def _prepare_ti_context(self, ti: Any, ti_context: Any) -> Any:
         """Record the run's team and the stub's argument names, which older schemas do not have."""
         bindings = [binding.root for binding in ti_context.arg_bindings or ()]
-        self._argument_names = tuple(str(binding.name) for binding in bindings)
+        self._argument_fields = {
+            str(binding.name): set(binding.model_dump(exclude_defaults=True)) for binding in bindings
+        }
         self._lookups.argument_tasks = {getattr(binding, "task_id", "") for binding in bindings}
         self._lookups.team_name = get_secrets_team(ti_context.dag_run)
         self._backend_process.team_name = self._lookups.team_name
