@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+from datetime import datetime, timedelta, timezone
+
 import pytest
+from airflow.sdk import task
+from dev.payments import Payments, pay
 from tests.model.delayed_answers import finish_answer, no_call_is_left, send_delayed_answer  # noqa: F401
 from tests.model.retries.history import History
 from tests.model.retries.plans import Plan, Step
@@ -81,6 +85,37 @@ def test_rule_applies_after_a_clear_unless_a_user_objected_to_the_same_question(
     history.take_step(Step(event))
     history.take_step(Step("clear", ("rule", *changes)))
     assert history.is_pending() == asks_again
+
+
+@pytest.mark.compat
+@pytest.mark.parametrize("change", ["rule", *mark_full("due date")])
+def test_objection_follows_its_item_to_another_map_index(airflow, change):
+    items, rules = ["A", "B"], [False]
+    due_date = datetime.now(timezone.utc) + TIMEOUT
+
+    def build():
+        arguments = {
+            "approve_if": lambda _: rules[-1],
+            "response_timeout": due_date,
+            "on_timeout": "auto_approve",
+        }
+        review = task.approval(task_id="ask", **arguments)(lambda invoice: invoice)
+        pay.expand(value=review.expand(invoice=task(task_id="items")(lambda: items)()))
+
+    run = Payments(airflow, build)
+    run.answer("ask", "Reject", index=0)
+    run.answer("ask", "Approve", index=1)
+    items.reverse()
+    rules.append(change == "rule")
+    airflow.clock.shift(2 * TIMEOUT * (change != "rule"))
+    run.clear("items", include_downstream=True)
+    airflow.clock.shift(timedelta(minutes=1))
+    airflow.advance(run.dag_id)
+    assert (run.state("ask", 0), run.state("ask", 1)) == (
+        "success",
+        "pending" if change == "rule" else "failed",
+    )
+    assert "A" not in run.paid
 
 
 @pytest.mark.parametrize("shape", ["result", *mark_full("choice", "branch")])

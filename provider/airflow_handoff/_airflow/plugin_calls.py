@@ -143,6 +143,14 @@ def fetch_past_events(context: Mapping[str, Any], retries: int | None, *, with_c
     return _fetch_list(ti, f"{Call.ANSWERS}{cleared_try_number}")
 
 
+def fetch_cleared_item_events(ti: Any, digest: str) -> list[Any]:
+    """Return what has happened to a question at any map index, if this instance has been cleared."""
+    if comms.get_map_index(ti) < 0 or ti.try_number <= 1:
+        return []
+    reply = comms.pull_from_database(ti, Call.CLEARED_ITEM_EVENTS + encode_json(digest))
+    return list(reply["events"]) if reply else []
+
+
 def fetch_delegations(ti: Any) -> Mapping[str, str | None] | None:
     """Return the ``value`` of the delegations' Variable as the API server reads it, if it has the plugin."""
     reply: Mapping[str, str | None] | None = comms.pull_from_database(ti, Call.DELEGATIONS)

@@ -25,7 +25,6 @@ if TYPE_CHECKING:
     from airflow.sdk import Context
 
     from airflow_handoff._request.definition import RequestArguments
-    from airflow_handoff._request.outcomes import DecidedRequest
     from airflow_handoff.hitl.recovery import Call
 
 #: What a timeout has chosen, for the outcomes that imply it.
@@ -53,17 +52,11 @@ class Runner(Protocol):
     def run_revision(self, state: RequestState, verdict: Revised) -> RequestState:
         """Return the state for the next round."""
 
-    def count_vote_or_suspend(self, state: RequestState, verdict: Counted) -> DecidedRequest:
-        """Count a vote."""
-
     def push_votes(self, state: RequestState) -> None:
         """Publish the votes so far."""
 
     def open_and_suspend(self, state: RequestState) -> NoReturn:
         """Open the request."""
-
-    def finish(self, decided: DecidedRequest) -> Any:
-        """Act on a decision."""
 
     def end_by_timeout(self, state: RequestState, reason: str, *, is_skipped: bool) -> NoReturn:
         """Fail or skip the task."""
@@ -80,9 +73,15 @@ def fetch_past_events(runner: Runner, *, with_cleared: bool = False) -> list[Pas
     return [parse_past_event(record) for record in records]
 
 
+def _fetch_cleared_item_events(runner: Runner, state: RequestState) -> list[PastEvent]:
+    records = plugin_calls.fetch_cleared_item_events(runner.context["ti"], state.digest)
+    return [parse_past_event(record) for record in records]
+
+
 def permits_rule(runner: Runner, state: RequestState) -> bool:
     """Return whether ``approve_if`` may decide, and log why not."""
     events = assess_past_events(fetch_past_events(runner, with_cleared=True), state).against_rule
+    events = events or assess_past_events(_fetch_cleared_item_events(runner, state), state).against_rule
     if responses := [event for event in events if event.kind != "timeout"]:
         users = join_with_and(list_user_names(responses))
         runner.log.info("approve_if does not apply, because %s responded to an earlier attempt.", users)
@@ -126,11 +125,12 @@ def continue_request(runner: Runner, state: RequestState) -> Any:
             runner.log.info(
                 "Recovered an earlier vote: %s %s.", decision.vote.counts_for.name, decision.vote.verb
             )
+            if isinstance(decision, (Approved, Rejected)) and not isinstance(decision, Revised):
+                # A subclass may check the deciding answer in execute_complete.
+                return runner.replay_event(event.restore_state(state), event.resume_event)
             state = event.adopt_legacy_digest(state)
             if isinstance(decision, Revised):
                 state = runner.run_revision(state, decision)
-            elif isinstance(decision, (Approved, Rejected)):
-                return runner.finish(runner.count_vote_or_suspend(state, decision))
             else:
                 state = transitions.add_recovered_vote(state, decision, utcnow())
         if state.votes:
@@ -209,6 +209,8 @@ def explain_overruled_users(
     seen_try = None if is_rescheduled else runner.context["ti"].try_number
     events = _parse_unprocessed_answers(unprocessed)
     objections = assess_past_events(events, state, call=runner.call, seen_try=seen_try).against_timeout
+    if not objections and timeouts.opened_overdue(state):
+        objections = assess_past_events(_fetch_cleared_item_events(runner, state), state).against_timeout
     if not objections:
         return ""
     explanation = describe_overruled_users(state, objections)

@@ -61,7 +61,7 @@ from airflow_handoff.hitl.verdict import (
     apply_decision,
     evaluate_event,
 )
-from airflow_handoff.hitl.votes import compute_progress
+from airflow_handoff.hitl.votes import compute_progress, describe_tally
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -370,7 +370,7 @@ class RequestRunner:
                 if reasons := self.find_answer_errors(state, decision.answer):
                     self.discard_answer_and_reopen(state, Refused(tuple(reasons), answer=answer))
                 if isinstance(decision, Counted):
-                    return self.count_vote_or_suspend(state, decision)
+                    return self._count_vote_or_suspend(state, decision)
                 return DecidedRequest(state, decision.answer)
             case TimedOut():
                 return self._time_out(
@@ -592,11 +592,11 @@ class RequestRunner:
 
     # -- votes
 
-    def count_vote_or_suspend(self, state: RequestState, verdict: Counted) -> DecidedRequest:
+    def _count_vote_or_suspend(self, state: RequestState, verdict: Counted) -> DecidedRequest:
         """Count a vote, then return the decision or reopen the request."""
         state_before_vote = state
         state = apply_decision(state, verdict, utcnow())
-        self.push_votes(state)
+        self.push_votes(state, is_rejected=isinstance(verdict, Rejected))
         if isinstance(verdict, Revised):
             next_round = self.run_revision(state_before_vote, verdict)
             self.open_and_suspend(self.refresh_assignees(next_round))
@@ -612,11 +612,11 @@ class RequestRunner:
         notifiers = self.arguments.notifiers if isinstance(verdict, Corrected) else ()
         self.open_and_suspend(self.refresh_assignees(state), notifiers=notifiers)
 
-    def push_votes(self, state: RequestState) -> None:
+    def push_votes(self, state: RequestState, *, is_rejected: bool = False) -> None:
         """Publish the votes so far."""
         vote_progress = compute_progress(state)
         if vote_progress is not None:
-            self.log.info("%s", vote_progress.sentence)
+            self.log.info("%s", describe_tally(state) if is_rejected else vote_progress.sentence)
         self.context["ti"].xcom_push(key=keys.XCom.VOTES, value=outcomes.serialize_votes(state.votes))
         comms.push_to_database(self.context["ti"], keys.XCom.VOTED_ON, state.digest)
 

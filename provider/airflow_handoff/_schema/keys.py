@@ -85,7 +85,8 @@ class Call:
     """Virtual XComs that workers read to call the plugin. An argument follows a trailing underscore."""
 
     PAST_EVENTS = "handoff_past_events_after_try_"
-    #: The part of those events that workers and API servers before 0.8 know.
+    CLEARED_ITEM_EVENTS = "handoff_cleared_item_events_"
+    #: The part of the past events that workers and API servers before 0.8 know.
     ANSWERS = "handoff_votes_after_try_"
     DELEGATIONS = "handoff_current_delegations"
     ONCE_RESULTS = "handoff_done_after_try_"

@@ -223,6 +223,11 @@ def read_entries(
     return read_matching_entries(*conditions, limit=limit, offset=offset)
 
 
+def match_digest_or_ticket(digest: str) -> ColumnElement[bool]:
+    """Select the entries about one question, and all tickets, because a release has no digest."""
+    return or_(Log.extra.contains(digest, autoescape=True), Log.event == Event.TICKET)
+
+
 def read_task_entries(tasks: Iterable[TaskColumns], events: Sequence[str]) -> list[AnyLogEntry]:
     """Read all entries of *events* for some task instances, oldest first."""
     log_entries: list[AnyLogEntry] = []

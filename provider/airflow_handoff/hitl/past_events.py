@@ -23,8 +23,8 @@ if TYPE_CHECKING:
 
 #: A delegation's end time is exclusive, so it must be later than the answer.
 _DELEGATION_MARGIN = timedelta(seconds=1)
-#: The voting progress, if any, is appended to the row's body as one bold line that starts with a number.
-_PROGRESS_LINE = re.compile(r"((\n\n)?\*\*\d.*\*\*)?")
+#: The earlier votes may be appended to the row's body as one bold line. Before 0.8, it starts with a number.
+_PROGRESS_LINE = re.compile(r"((\n\n)?\*\*(Approvals required: )?\d.*\*\*)?")
 
 #: ``turned_away`` is an answer or a withdrawal that was sent in time and has not been saved.
 EventKind = Literal["answer", "turned_away", "withdrawal", "timeout", "unreadable"]

@@ -132,10 +132,14 @@ def test_answer_given_without_handoff_is_matched_by_its_row(
     assert again.state == ("success" if fits else SUSPENDED), again.error
 
 
-def test_a_vote_count_in_the_row_is_ignored_with_a_policy(driver: Driver) -> None:
+@pytest.mark.parametrize(
+    "body",
+    ["**1 of 2: ada approved. Needs one more.**", "**Approvals required: 2. Earlier votes: ada approved.**"],
+)
+def test_a_vote_count_in_the_row_is_ignored_with_a_policy(driver: Driver, body: str) -> None:
     """Only tasks with a policy append one."""
     gate = choose(comment="required")
-    asked = {"subject": "Go?", "body": "**1 of 2: ada approved. Needs one more.**", "options": ["a", "b"]}
+    asked = {"subject": "Go?", "body": body, "options": ["a", "b"]}
     given = {"chosen_options": ["b"], "comment": "fine", "stands": True, "digest": None, "asked": asked}
     put_off(driver, driver.start(gate), given)
     assert driver.start(gate).state == "success"

@@ -489,6 +489,23 @@ def test_votes_are_recovered_after_the_group_grows(driver: Driver) -> None:
     assert vote(driver, task, driver.start(task), CLEO).state == "success"
 
 
+def test_recovered_decision_reaches_a_subclass(driver: Driver) -> None:
+    """Otherwise a retry would get past a check in ``execute_complete``."""
+
+    class Checked(ApprovalOperator):
+        def execute_complete(self, context: Any, event: dict[str, Any]) -> Any:
+            raise ValueError(f"{event['responded_by_user']['name']} is above the limit")
+
+    with DAG("checked"):
+        task = Checked(
+            task_id="ask", subject="Pay?", on_timeout="fail", response_timeout=timedelta(days=1), retries=1
+        )
+    driver.try_number = 2
+    answer = {"chosen_options": ["Approve"], "respondent": ADA}
+    driver.supervisor.xcoms["ask", -1, "handoff_votes_after_try_0"] = [answer]
+    assert str(driver.start(task).error) == "ada is above the limit"
+
+
 def test_decision_of_an_earlier_attempt_is_recovered(driver: Driver) -> None:
     """The worker died after the last vote: nobody is asked again."""
     task = ask(required_approvals=2, retries=1)

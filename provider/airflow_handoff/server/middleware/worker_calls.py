@@ -68,6 +68,9 @@ _CALLS_WITH_ARGUMENT: dict[str, Callable[[RequestRecord, str], Any]] = {
     Call.PAST_EVENTS: lambda record, argument: (
         argument.isdecimal() and past_events.describe_past_events(record, int(argument))
     ),
+    Call.CLEARED_ITEM_EVENTS: lambda record, argument: past_events.describe_cleared_item_events(
+        record, decode_json(argument)
+    ),
     Call.ANSWERS: lambda record, argument: (
         argument.isdecimal() and past_events.recover_answers(record, int(argument))
     ),

@@ -15,7 +15,7 @@ from airflow_handoff._store.records import RequestRecord, RequestRow
 from airflow_handoff.hitl.past_events import PastEvent
 from airflow_handoff.hitl.question import COMMENT, SEEN_KEY, Answer, Respondent, drop_comment
 from airflow_handoff.server.services.audit import reading
-from airflow_handoff.server.services.tasks.recovery import read_attempt_entries
+from airflow_handoff.server.services.tasks.recovery import MAX_ENTRIES, read_attempt_entries
 
 _EVENTS = (Event.ANSWER, Event.TICKET, Event.WITHDRAWN, Event.OUTCOME)
 
@@ -24,6 +24,29 @@ def describe_past_events(record: RequestRecord, after_try: int) -> dict[str, Any
     """Return the events for a task that begins again. Only those since the last clear have form values."""
     events = read_past_events(record, after_try)
     return {"events": [(drop_values(event) if event.is_cleared else event).serialize() for event in events]}
+
+
+def describe_cleared_item_events(record: RequestRecord, digest: str) -> dict[str, Any]:
+    """Return the events of one question at all map indexes, because a clear can reorder the items."""
+    if not attempts.read_attempts(record).cleared:
+        return {"events": []}
+    log_entries = audit_log.read_entries(
+        _EVENTS,
+        dag_ids=[record.dag_id],
+        run_id=record.run_id,
+        task_id=record.task_id,
+        iteration=record.iteration,
+        since=attempts.read_run_creation_time(record.dag_id, record.run_id),
+        where=[audit_log.match_digest_or_ticket(digest)],
+        limit=MAX_ENTRIES,
+    )
+    unanswered_ids = {ticket.id for ticket in find_unanswered_tickets(log_entries)}
+    events: list[PastEvent] = []
+    for entry in log_entries:
+        if not isinstance(entry.details, entries.Ticket) or entry.id in unanswered_ids:
+            events += list(_convert_entry(entry, events))
+    matching = [drop_values(event) for event in events if event.answer.digest == digest]
+    return {"events": [replace(event, is_cleared=True).serialize() for event in matching]}
 
 
 def recover_answers(record: RequestRecord, after_try: int) -> list[dict[str, Any]]:
@@ -64,8 +87,9 @@ def read_past_events(record: RequestRecord, after_try: int = 0) -> list[PastEven
         is_cleared = try_number not in current_try_numbers
         new_events = list(_convert_entry(entry, events))
         events += [replace(event, try_number=try_number, is_cleared=is_cleared) for event in new_events]
-    if row_event := _read_answer_in_row(record, current_attempts):
-        return _add_answer_in_row(events, row_event)
+    row = attempts.read_latest_row(record, current_attempts) if current_attempts else None
+    if row is not None and (try_number := _find_answered_try(row, current_attempts)) is not None:
+        return _add_answer_in_row(events, row, try_number)
     return events
 
 
@@ -176,56 +200,55 @@ def _convert_outcome(
         yield _add_recovery_record(timeout, details.recovery)
 
 
-def _read_answer_in_row(record: RequestRecord, current_attempts: Sequence[Attempt]) -> PastEvent | None:
-    row = attempts.read_latest_row(record, current_attempts) if current_attempts else None
-    if not (row and row.responded_by and row.responded_at):
+def _find_answered_try(row: RequestRow, current_attempts: Sequence[Attempt]) -> int | None:
+    """Return the try in which a user gave the row's answer, unless that was before the last clear."""
+    if not (row.responded_by and row.responded_at):
         return None
-    if row.responded_at < keys.decode_earliest_creation_time([current_attempts[0].id]):
-        return None
-    started_attempts = [
-        attempt
+    try_numbers = [
+        attempt.try_number
         for attempt in current_attempts
         if keys.decode_earliest_creation_time([attempt.id]) <= row.responded_at
     ]
-    return replace(_convert_row(row), try_number=started_attempts[-1].try_number)
+    return max(try_numbers, default=None)
 
 
-def _convert_row(row: RequestRow) -> PastEvent:
+def _convert_row(row: RequestRow) -> Answer:
     # The row does not show whether its comment field is declared. The task returns the text to such a field.
     is_text = isinstance(row.params_input.get(COMMENT), str)
     omitted_fields = (SEEN_KEY, COMMENT) if is_text else (SEEN_KEY,)
-    submitted_values = {name: value for name, value in row.params_input.items() if name not in omitted_fields}
-    shown_values = drop_comment({name: field["value"] for name, field in row.fields.items()})
-    answer = Answer(
+    return Answer(
         chosen_options=tuple(row.chosen_options),
-        params_input={**shown_values, **submitted_values},
+        params_input={name: value for name, value in row.params_input.items() if name not in omitted_fields},
         comment=row.params_input[COMMENT] if is_text else None,
         respondent=Respondent.from_value(row.responded_by),
         responded_at=row.responded_at,
     )
-    return PastEvent(
-        answer,
-        is_in_row=True,
-        row_question={"subject": row.subject, "body": row.body, "options": list(row.options)},
-        is_correction=any(answer.params_input[name] != value for name, value in shown_values.items()),
-    )
 
 
-def _add_answer_in_row(events: Sequence[PastEvent], row_event: PastEvent) -> list[PastEvent]:
+def _add_answer_in_row(events: Sequence[PastEvent], row: RequestRow, try_number: int) -> list[PastEvent]:
     """Mark the answer that is in the HITL row, or add it if it bypassed the plugin or its entry is gone."""
+    row_answer = _convert_row(row)
     logged_answers = [event for event in events if _has_own_entry(event) and not event.is_cleared]
-    row_answer = row_event.answer
-    if not logged_answers or _get_user_and_options(logged_answers[-1].answer) != _get_user_and_options(
-        row_answer
-    ):
-        return [*events, row_event]
-    latest = logged_answers[-1]
+    latest = logged_answers[-1] if logged_answers else None
+    if latest is None or _get_user_and_options(latest.answer) != _get_user_and_options(row_answer):
+        return [*events, _build_unlogged_event(row, row_answer, try_number)]
     # Unlike the audit log, the row has a callback's payload, and values of any size.
     updates = {"params_input": row_answer.params_input, "responded_at": row_answer.responded_at}
-    completed = replace(
-        latest, answer=latest.answer.model_copy(update=updates), is_in_row=True, lacks_values=False
-    )
+    answer = latest.answer.model_copy(update=updates)
+    completed = replace(latest, answer=answer, is_in_row=True, lacks_values=False)
     return [completed if event is latest else event for event in events]
+
+
+def _build_unlogged_event(row: RequestRow, answer: Answer, try_number: int) -> PastEvent:
+    shown_values = drop_comment({name: field["value"] for name, field in row.fields.items()})
+    values = {**shown_values, **answer.params_input}
+    return PastEvent(
+        answer.model_copy(update={"params_input": values}),
+        is_in_row=True,
+        row_question={"subject": row.subject, "body": row.body, "options": list(row.options)},
+        try_number=try_number,
+        is_correction=any(values[name] != value for name, value in shown_values.items()),
+    )
 
 
 def _has_own_entry(event: PastEvent) -> bool:

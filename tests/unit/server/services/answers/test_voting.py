@@ -365,7 +365,7 @@ async def test_unprocessed_answer_is_recovered(api, dag_id):
     assert answer["params_input"] == {k: v for k, v in detail.params_input.items() if k != "comment"}
     rows.count_vote(dag_id, "run", "gate")
     (answer,) = returned(dag_id)
-    assert "stands" not in answer
+    assert not answer["stands"]
 
 
 async def test_restarted_task_uses_recovered_answer(api, dag_id):
