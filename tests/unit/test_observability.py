@@ -20,7 +20,7 @@ from airflow_handoff.server.services import telemetry as answers
 from airflow_handoff.server.services.tasks import starts
 
 DOCS = Path(__file__).parents[2] / "docs"
-PAGE = (DOCS / "operations/observability.md").read_text()
+PAGE = (DOCS / "reference/telemetry.md").read_text()
 FOLDER = DOCS / "observability"
 METRICS = {
     answers.PENDING: ("gauge", ["dag_id"]),

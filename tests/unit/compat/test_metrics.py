@@ -30,7 +30,7 @@ def series(monkeypatch: pytest.MonkeyPatch) -> Mapping[str, set[str]]:
     stats = logger(MeterProvider(metric_readers=[reader], shutdown_on_exit=False), "airflow")
     for name, value in {"is_enabled": True, "_supports_tags": True, "_get_stats_client": stats}.items():
         monkeypatch.setattr(metrics, name, lambda value=value: value)
-    page = (FOLDER.parent / "operations/observability.md").read_text()
+    page = (FOLDER.parent / "reference/telemetry.md").read_text()
     for name, kind, tags in re.findall(
         r"^\| `(handoff\.\w+)` \| (\w+) \| \w+ \| (.*?) \|", page, re.MULTILINE
     ):
