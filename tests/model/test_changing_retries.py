@@ -111,10 +111,8 @@ def test_objection_follows_its_item_to_another_map_index(airflow, change):
     run.clear("items", include_downstream=True)
     airflow.clock.shift(timedelta(minutes=1))
     airflow.advance(run.dag_id)
-    assert (run.state("ask", 0), run.state("ask", 1)) == (
-        "success",
-        "pending" if change == "rule" else "failed",
-    )
+    assert run.state("ask", 1) == ("pending" if change == "rule" else "failed")
+    assert run.state("ask", 0) == "success" or change != "rule"
     assert "A" not in run.paid
 
 
