@@ -11,7 +11,7 @@ from tests.model.retries import plans, search
 SEED = 1
 SELECTION = list(itertools.islice(search.plans_for(SEED, short=True), 250))
 #: These fail with 0.7.0: a timeout and a rule override a user, and a withdrawal is forgotten.
-NUMBERS_IN_CI = (42, 99, 126)
+NUMBERS_IN_CI = (42, 147, 126)
 
 
 @pytest.mark.parametrize("number", NUMBERS_IN_CI)
