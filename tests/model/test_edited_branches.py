@@ -264,6 +264,31 @@ def test_renamed_mapped_task_runs_for_the_approved_items(airflow, source):
 
 
 @full
+@pytest.mark.parametrize(("items", "paid"), [("BAC", []), ("ABC", ["A"])], ids=["reordered", "appended"])
+def test_answer_does_not_move_to_another_item_of_a_literal_list(airflow, items, paid):
+    def build(items):
+        return lambda: (
+            ApprovalOperator.partial(task_id="ask").expand(subject=[*items]) >> pay.expand(value=[*items])
+        )
+
+    run = Payments(airflow, build("AB"))
+    run.answer("ask", "Reject", index=1)
+    run.deploy(build(items))
+    run.answer("ask", "Approve", index=0)
+    if airflow.task_instance(run.dag_id, "ask", 2):  # Not every Airflow adds it to an open run.
+        run.answer("ask", "Reject", index=2)
+    assert run.paid == paid
+    if not paid:
+        assert "its answer was about another item" in run.note("pay/0")
+        run.clear("ask", include_downstream=True)
+        run.answer("ask", "Reject", index=0)
+        run.answer("ask", "Approve", index=1)
+        if airflow.task_instance(run.dag_id, "ask", 2):
+            run.answer("ask", "Reject", index=2)
+        assert run.paid == ["A"]
+
+
+@full
 def test_mapped_task_that_no_record_matches_fails_with_a_remedy(airflow):
     run = Payments(airflow, mapped("pay", "literal"))
     for index, option in enumerate(("Approve", "Reject", "Reject")):

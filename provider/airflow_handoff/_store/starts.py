@@ -52,6 +52,7 @@ class Ending(NamedTuple):
 
     at: datetime | None
     version_id: str | None
+    started_at: datetime | None = None
 
 
 class SuccessfulInstance(NamedTuple):
@@ -119,6 +120,7 @@ class InstanceReader:
         from airflow.models.hitl import HITLDetail
 
         query = self._select_columns(
+            TI.start_date,
             TI.end_date,
             TI.updated_at,
             TI.dag_version_id,
@@ -132,7 +134,7 @@ class InstanceReader:
         )
         rows = fetch_rows(query.outerjoin(HITLDetail, HITLDetail.ti_id == TI.id))
         attempts = []
-        for task_id, index, ended_at, updated_at, version_id, *columns in rows:
+        for task_id, index, started_at, ended_at, updated_at, version_id, *columns in rows:
             state, pid, next_method, try_number, request_id, options_json, user_json = columns
             # Before Airflow 3.4, a task that is cleared and then skipped keeps the end date of its last run.
             ending = _build_ending(updated_at if state == "skipped" else ended_at, version_id)
@@ -148,7 +150,7 @@ class InstanceReader:
                 "has_request": request_id is not None,
                 "chosen": chosen_options or (),
             }
-            attempts.append((task_id, index, ending, fields))
+            attempts.append((task_id, index, ending._replace(started_at=started_at), fields))
         return attempts
 
     def read_decision_xcoms(self) -> list[tuple[str, int, str, Any]]:

@@ -73,8 +73,9 @@ def fail_for_unasked_approval(approval: str, branch: str | None) -> Denial:
         approval,
         f"Airflow skipped {approval} without asking, after the Dag was edited",
         "edited",
-        f"Clear {tasks} without Downstream and answer the request, or ask a user with permission to edit "
-        f"Variables to mark {approval} as successful. Then clear this task.",
+        f"Clear {tasks} without Downstream, answer the request, and then clear this task. Or ask a user with "
+        f"permission to edit Variables to mark {approval} as successful, and clear this task if it "
+        "stays failed.",
     )
 
 
@@ -111,6 +112,17 @@ def fail_for_unmatched_items(approval: str, task_id: str) -> Denial:
         f"{task_id} was added or renamed after {approval} was decided, so their items cannot be matched",
         "edited",
         f"Clear one instance of {approval} without Downstream, and answer it again. Then clear this task.",
+    )
+
+
+def fail_for_moved_item(approval: str) -> Denial:
+    """Fail an instance whose map index was decided for another item."""
+    return Denial(
+        "failed",
+        approval,
+        f"an edit of the Dag has moved the items of {approval}, so its answer was about another item",
+        "edited",
+        f"Clear {approval} with Downstream, to ask again. Reject the items whose work is already done.",
     )
 
 

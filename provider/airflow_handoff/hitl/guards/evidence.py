@@ -48,6 +48,7 @@ class InstanceDecision(NamedTuple):
         first keeps its records, so its state does not show this.
     :param new_paths: The children that an edit has added since. *routing* follows the inherited ones.
     :param denial: In the state ``DISPLACED``, what happens to the tasks that need it.
+    :param has_moved: Whether its map index now belongs to another item than the one that it asked about.
     """
 
     state: str | None
@@ -56,6 +57,7 @@ class InstanceDecision(NamedTuple):
     new_paths: NewPaths = NewPaths()
     made_in: OtherVersion | None = None
     denial: Denial | None = None
+    has_moved: bool = False
 
     def excludes(self, graph: Graph, decider: Node, node: Node) -> bool:
         """Return whether this decision of *decider* is against a downstream task."""
@@ -92,7 +94,9 @@ def derive_decision(graph: Graph, node: Node, records: TaskRecords) -> InstanceD
     decision = _interpret_records(graph, node, records)
     has_own_ending = Event.OUTCOME in records.entries or Event.MARKED_SKIPPED in records.entries
     is_passed_over = decision.state in ("skipped", NOT_ASKED) and not has_own_ending
-    decision = decision._replace(is_passed_over=is_passed_over, made_in=records.made_in)
+    decision = decision._replace(
+        is_passed_over=is_passed_over, made_in=records.made_in, has_moved=records.has_moved
+    )
     if records.made_in is None or records.routing is None or Event.MARKED_SKIPPED in records.entries:
         return decision
     return _apply_edit(graph, node, decision, records.made_in)

@@ -11,7 +11,7 @@ from typing import Any, Literal
 
 import msgspec
 
-from airflow_handoff._schema.envelopes import list_serialized_tasks, unwrap_mapping
+from airflow_handoff._schema.envelopes import list_serialized_tasks, strip_envelopes, unwrap_mapping
 from airflow_handoff._schema.formats import FormatTooNew
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.guards import branch_names, stored_rules
@@ -39,6 +39,7 @@ class Node:
     :param loop: The ID of the loop that contains it.
     :param kind: ``None`` for a task that decides nothing.
     :param arguments: Its serialized fields, including the arguments of ``partial``.
+    :param literal_lists: The items of the lists among *expand_inputs* that are written in the Dag.
     """
 
     task_id: str
@@ -49,6 +50,7 @@ class Node:
     loop: str | None
     kind: DeciderKind | None
     arguments: Mapping[str, Any]
+    literal_lists: tuple[list[Any], ...] = ()
 
     @property
     def is_mapped(self) -> bool:
@@ -134,6 +136,9 @@ class Graph:
                 loop=loop,
                 kind=classify_task(task, follows_request=follows_request),
                 arguments=stored_rules.merge_serialized_fields(task),
+                literal_lists=tuple(
+                    value for value in map(strip_envelopes, input_lists) if isinstance(value, list)
+                ),
             )
         _check_nodes(serialized.get("dag_id"), self.nodes.values())
 

@@ -221,6 +221,9 @@ class StartCheck:
             index: _deny_excluded(decider, node, decider_evidence.decisions[index]) for index in policies
         }
         if has_same_indexes(node, decider, decider_evidence.items):
+            for index, decision in decider_evidence.decisions.items():
+                if decision.has_moved and node.literal_lists:
+                    denials[index] = reasons.fail_for_moved_item(decider.task_id)
             return {index: denials.get(index) for index in decider_evidence.decisions} | {None: None}
         # If a mapped task has other indexes, any of its instances might be the excluded item.
         total = 1 if node.is_mapped else len(decider_evidence.decisions)
@@ -284,7 +287,8 @@ class StartCheck:
                     denials[index] = get_denial(exclusion, index)
         if decider.kind == "summary":
             denials |= self._deny_outdated_summary(decider, evidence)
-        return {**denials, None: reasons.fail_without_approval(name, "is missing")}
+        reason = "is missing for this item" if decider.is_mapped and decisions else "is missing"
+        return {**denials, None: reasons.fail_without_approval(name, reason)}
 
     def _deny_outdated_summary(self, summary: Node, evidence: Mapping[str, Evidence]) -> Denials:
         """Return the instances of a summary that are outdated, because an approval is pending again."""

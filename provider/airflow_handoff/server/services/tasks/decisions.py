@@ -154,14 +154,29 @@ def _read_records(
                 records_by_instance[task_id, index].entries[event] = details
     by_task: dict[str, dict[int, TaskRecords]] = {}
     for task_id, index, ending, _ in attempts:
-        instance_records = records_by_instance[task_id, index]
-        # A plain approval means the same in every version.
-        if instance_records.routing is not None or instance_records.state == "skipped":
-            followed = instance_records.followed or frozenset()
-            if made_in := versions.find_other_version(task_id, ending, followed):
-                instance_records = replace(instance_records, made_in=made_in)
+        instance_records = _add_versions(
+            versions, task_id, index, ending, records_by_instance[task_id, index]
+        )
         by_task.setdefault(task_id, {})[index] = instance_records
     return by_task
+
+
+def _add_versions(
+    versions: RunVersions, task_id: str, index: int, ending: starts.Ending, records: TaskRecords
+) -> TaskRecords:
+    """Add what an edit of the Dag means for the records of an instance."""
+    # A plain approval means the same in every version, as long as its item does.
+    has_choice = records.routing is not None or records.state == "skipped"
+    if has_choice and (
+        made_in := versions.find_other_version(task_id, ending, records.followed or frozenset())
+    ):
+        records = replace(records, made_in=made_in)
+    node = versions.graph.nodes[task_id]
+    if node.kind == "decision" and node.literal_lists and records.state == "success":
+        asked_in = versions.find_other_version(task_id, ending._replace(at=ending.started_at))
+        if asked_in and edited_items.has_item_moved(node, index, asked_in.graph):
+            records = replace(records, has_moved=True)
+    return records
 
 
 def read_recorded_items(
