@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Iterable, Mapping
 from typing import Any
 
@@ -39,11 +40,7 @@ class Respondent(BaseModel):
 
         Many auth managers use sequential IDs, so a numeric name could be another user's ID.
         """
-        identifiers = {self.id}
-        if not self.name.isdecimal():
-            identifiers.add(self.name)
-        # An auth manager may return an empty name, which must not match anyone.
-        return frozenset(identifiers - {""})
+        return _list_identifiers(self.id, self.name)
 
     def is_same_as(self, other: Respondent) -> bool:
         """Return whether both are the same user. A shared name alone is not a match.
@@ -56,4 +53,13 @@ class Respondent(BaseModel):
     def is_one_of(self, users: Iterable[Respondent]) -> bool:
         """Return whether this user is in *users*, by ID or name."""
         known_by = self.known_by
-        return any(known_by & other.known_by for other in users)
+        return any(not known_by.isdisjoint(other.known_by) for other in users)
+
+
+@functools.lru_cache(maxsize=1024)  # Listing an inbox compares the same few users many times.
+def _list_identifiers(user_id: str, name: str) -> frozenset[str]:
+    identifiers = {user_id}
+    if not name.isdecimal():
+        identifiers.add(name)
+    # An auth manager may return an empty name, which must not match anyone.
+    return frozenset(identifiers - {""})

@@ -124,7 +124,8 @@ def refresh_delegations_and_requester(
         if delegations is None:
             delegations = read_delegations()
         active = delegation.select_for_request(delegations, state, datetime.now(timezone.utc))
-        state = state.model_copy(update={"delegations": active})
+        if active != state.delegations:
+            state = state.model_copy(update={"delegations": active})
     if state.policy is not None:
         state = _add_exclusions(state, _iter_additional_exclusions(request, state.policy, user))
     return replace(request, state=extend_exclusions_to_account(user, state))
@@ -218,8 +219,9 @@ def extend_exclusions_to_account(user: BaseUser | SignedUser, state: RequestStat
 
 def _add_exclusions(state: RequestState, exclusions: Iterable[Excluded]) -> RequestState:
     rules = state.policy
-    if rules is not None:
-        rules = rules.model_copy(update={"excluded": (*rules.excluded, *exclusions)})
+    if rules is None or not (added := tuple(exclusions)):
+        return state
+    rules = rules.model_copy(update={"excluded": (*rules.excluded, *added)})
     return state.model_copy(update={"policy": rules})
 
 
