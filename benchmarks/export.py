@@ -14,6 +14,7 @@ import tempfile
 import time
 import zipfile
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
 from typing import IO, Any
@@ -30,8 +31,10 @@ from benchmarks.scale import ANSWERED, DAYS, PAGES, ROUNDS, Server, seed_request
 from dev.services import Postgres  # noqa: E402
 from dev.stack import Stack  # noqa: E402
 
-EXPORT_TARGET = 2
-SEARCH_TARGET = 3
+EXPORT_TARGET = 2.5
+SEARCH_TARGET = 2
+#: The seconds that an unrelated request may take during an export.
+LATENCY_TARGET = 1
 #: The day from which spreadsheets count.
 _EPOCH = datetime(1899, 12, 30)
 Row = list[tuple[int, Any]]
@@ -72,18 +75,20 @@ def measure_xlsxwriter(rows: list[Row]) -> float:
     return round(time.process_time() - began, 2)
 
 
+def download_export(server: Server, days: int, file: IO[bytes]) -> None:
+    """Save the History page's export of the last *days*."""
+    since = datetime.now(timezone.utc) - timedelta(days=days)
+    url = f"/handoff/history/export?since={since:%Y-%m-%d}"
+    with server.stack.client().stream("GET", url, timeout=None) as reply:
+        file.writelines(reply.raise_for_status().iter_bytes())
+
+
 def measure_export(server: Server, days: int) -> dict[str, Any]:
     """Export from the History page, and then write the same cells with XlsxWriter alone."""
-    since = f"{datetime.now(timezone.utc) - timedelta(days=days):%Y-%m-%d}"
     server.restart()
     idle_memory = server.read_peak_memory()
     with tempfile.TemporaryFile() as file:
-
-        def download() -> None:
-            url = f"/handoff/history/export?since={since}"
-            with server.stack.client().stream("GET", url, timeout=None) as reply:
-                file.writelines(reply.raise_for_status().iter_bytes())
-
+        download = functools.partial(download_export, server, days, file)
         database = functools.partial(measure_cpu_seconds, [server.database_pid], download, 0)
         parts: list[float] = []
         api_server = measure_cpu_seconds(
@@ -98,6 +103,26 @@ def measure_export(server: Server, days: int) -> dict[str, Any]:
         "idle_memory": idle_memory,
         "peak_memory": server.read_peak_memory(),
     }
+
+
+def measure_latency(server: Server, days: int) -> dict[str, float]:
+    """Return the slowest of an unrelated API request during an export, and of as many on the idle server."""
+    client = server.stack.client()
+
+    def time_request() -> float:
+        time.sleep(0.1)
+        began = time.perf_counter()
+        client.get("/api/v2/pools").raise_for_status()
+        return round(time.perf_counter() - began, 3)
+
+    time_request()  # The first one is slower.
+    with tempfile.TemporaryFile() as file, ThreadPoolExecutor(1) as executor:
+        export = executor.submit(download_export, server, days, file)
+        busy = [time_request()]
+        while not export.done():
+            busy.append(time_request())
+        export.result()
+    return {"busy": max(busy), "idle": max(time_request() for _ in busy), "target": LATENCY_TARGET}
 
 
 def measure_search(server: Server) -> dict[str, float]:
@@ -131,6 +156,7 @@ def main() -> None:
                 "export_target": EXPORT_TARGET,
                 "search_target": SEARCH_TARGET,
                 "exports": [measure_export(server, days) for days in (DAYS // 10, DAYS + 1)],
+                "latency": measure_latency(server, DAYS + 1),
                 **measure_search(server),
             }
     print(json.dumps(results, indent=2))

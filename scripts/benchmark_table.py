@@ -196,6 +196,9 @@ def render_export_rows(results: Any) -> Iterator[str]:
         )
         idle = ("before", result["idle_memory"])
         yield render_row(f"{name}: API server peak memory", airflow, "MB", result["peak_memory"], idle)
+    if latency := results.get("latency"):
+        name = f"Slowest unrelated API request during an export (idle server: {latency['idle']:.3g} s)"
+        yield render_row(name, airflow, "s", latency["busy"], target=f"<= {latency['target']}")
     peer = ("Airflow's search", results["airflow_search"])
     name = "History search of 50,000 requests, all dates: CPU time"
     yield render_row(name, airflow, "s", results["search_all"], peer, f"<= {results['search_target']}")

@@ -25,7 +25,9 @@ from airflow_handoff._store.inbox import (
     ACTIVE_STATES,
     Order,
     RequestFilters,
+    match_word_in_detail,
     match_word_in_request,
+    match_word_in_task,
     select_requests,
 )
 from airflow_handoff._store.records import build_iteration_column, build_map_index_column
@@ -212,7 +214,24 @@ def _select_answered(filters: RequestFilters) -> AnySelect:
         *match_time_range(Log.dttm, filters.since, until=None),
         *(_match_word(Log, word) for word in filters.words),
     )
-    return query.where(and_(*map(match_word_in_request, filters.words)) | attempt.in_(outcomes))
+    in_rows = (_match_word_in_answered(word, filters) for word in filters.words)
+    return query.where(and_(*in_rows) | attempt.in_(outcomes))
+
+
+def _match_word_in_answered(word: str, filters: RequestFilters) -> ColumnElement[bool]:
+    from airflow.models.hitl import HITLDetail
+
+    if get_dialect() != "postgresql" or len(filters.words) > 1:
+        return match_word_in_request(word)
+    # Without a subquery, the join with the task instances carries every body and form, and spills to disk.
+    # With several words, that costs less than one scan for each.
+    detail = aliased(HITLDetail)
+    matching_details = select(detail.ti_id).where(
+        detail.ti_id == HITLDetail.ti_id,
+        *match_time_range(detail.responded_at, filters.since, filters.until),
+        match_word_in_detail(detail, word),
+    )
+    return matching_details.exists() | match_word_in_task(word)
 
 
 def _select_logged(filters: RequestFilters) -> AnySelect:

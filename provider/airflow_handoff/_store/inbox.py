@@ -125,11 +125,24 @@ def match_word_in_request(word: str) -> ColumnElement[bool]:
     """Match the requests of :func:`select_requests` that contain a search term."""
     from airflow.models.hitl import HITLDetail
 
-    texts = (HITLDetail.subject, HITLDetail.body, TI.dag_id, TI.run_id)
-    forms = (HITLDetail.params, HITLDetail.params_input, _select_state_field("result", "value"))
+    return match_word_in_detail(HITLDetail, word) | match_word_in_task(word)
+
+
+def match_word_in_detail(detail: Any, word: str) -> ColumnElement[bool]:
+    """Match the rows of ``hitl_detail``, or of an alias, that contain a search term."""
+    forms = (detail.params, detail.params_input)
     return or_(
-        *(match_substring(column, word) for column in texts),
+        match_substring(detail.subject, word),
+        match_substring(detail.body, word),
         *(match_json_substring(select_json_as_text(column), word) for column in forms),
+    )
+
+
+def match_word_in_task(word: str) -> ColumnElement[bool]:
+    """Match the task instances that have a search term in their IDs or in the result under review."""
+    result = select_json_as_text(_select_state_field("result", "value"))
+    return or_(
+        match_substring(TI.dag_id, word), match_substring(TI.run_id, word), match_json_substring(result, word)
     )
 
 
