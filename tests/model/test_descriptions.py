@@ -53,6 +53,17 @@ def test_bulk_answer_leaves_out_requests_whose_page_shows_more(airflow):
     run.answer("cleanup", "Approve")
 
 
+def test_bulk_answer_leaves_out_a_request_that_another_user_has_rejected(airflow):
+    users = ["ada", "bob", "cleo"]
+    run = Review(airflow, "Ship it", required_approvals=2, required_rejections=2, assigned_users=users)
+    assert run.send("bob", "Reject").status_code == 200
+    assert "has a rejection" in approve_all(run, "ada")
+    detail = run.airflow.call("ada", "GET", f"{run.api}/requests/review").json()
+    assert detail["description"]["text"] == "Waiting for ada and cleo, 0 of 2. bob rejected."
+    page = run.airflow.call("bob", "GET", run.url).text
+    assert "You rejected; one more rejection would decide." in page
+
+
 def test_user_who_was_turned_away_is_asked_once_and_stops_only_the_bulk_answers_of_others(airflow):
     users = ["ada", "bob", "cleo", "dan"]
     run = Review(airflow, "Ship it", required_approvals=3, assigned_users=users, notifiers=RequestMail())

@@ -137,8 +137,12 @@ def describe_vote_to_voter(state: RequestState, user: Respondent) -> str | None:
         if vote.on_behalf_of:
             action += f" for {vote.on_behalf_of.name}"
     missing_count = needed_approvals(state.policy) - count_filled_slots(state.policy, state.votes)
-    if missing_count == 0:
+    missing_rejections = state.policy.required_rejections - count_votes(state.votes, "rejected")
+    if missing_count == 0 or (not vote.approved and missing_rejections <= 0):
         return f"{action}; it is decided."
+    if not vote.approved:
+        noun = "rejection" if missing_rejections == 1 else "rejections"
+        return f"{action}; {_spell_number(missing_rejections)} more {noun} would decide."
     verb = "is" if missing_count == 1 else "are"
     return f"{action}; {join_with_and(describe_missing_approvals(state.policy, state.votes))} {verb} needed."
 

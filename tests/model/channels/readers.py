@@ -27,7 +27,7 @@ class Reading(NamedTuple):
     :param status: The words for the status.
     :param text: Everything, including the sums and the users who tried to answer.
     :param reader: The user whom it calls "you".
-    :param names_voters: Whether it says who has voted on a pending request.
+    :param names_voters: Whether it says who has approved a pending request.
     """
 
     status: str
@@ -191,7 +191,7 @@ def _check_checklist(status, story, *, names_voters):
             yield f"whether each of {sorted(awaited)} is required is wrong in {status!r}"
     for verb, approves in (("approved", True), ("rejected", False)):
         voters = _list_actors(" ".join(re.findall(rf"((?:\w+(?: for \w+)?(?:, | and )?)+) {verb}", status)))
-        if names_voters and voters != story.list_voters(approves=approves):
+        if (names_voters or not approves) and voters != story.list_voters(approves=approves):
             yield f"{sorted(story.list_voters(approves=approves))} have {verb}, not {status!r}"
 
 

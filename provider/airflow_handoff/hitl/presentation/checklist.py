@@ -32,6 +32,7 @@ class Line(NamedTuple):
     :param group: The name of the group, or an empty string if the approvals can come from any assignee.
     :param filled: How many of the *required* approvals are there. A group can have more *approvals*.
     :param awaited: Who can give a missing one now.
+    :param movable: The approvals by its members that count for another group, unless that fills without them.
     """
 
     group: str
@@ -39,6 +40,7 @@ class Line(NamedTuple):
     required: int
     approvals: tuple[Vote, ...]
     awaited: tuple[Awaited, ...]
+    movable: tuple[Vote, ...] = ()
 
     @property
     def missing(self) -> int:
@@ -100,13 +102,14 @@ def build_checklist(
         for vote in other_approvals:
             _add_surplus_approval(lines, rules.groups, vote)
     will_add_users = any(step.people for step in rules.levels[level:])
-    has_no_spare_user = len(approvals) + len(awaited) == needed_approvals(rules) > 1
+    rejections = tuple(vote for vote in votes if not vote.approved)
+    has_no_spare_user = len(approvals) + len(awaited) == needed_approvals(rules) > 1 and not rejections
     is_restricted = bool(list_users_at_level(rules, level))
     return Checklist(
         tuple(lines),
         is_restricted,
         is_everyone_required=is_restricted and has_no_spare_user and not (rules.groups or will_add_users),
-        rejections=tuple(vote for vote in votes if not vote.approved),
+        rejections=rejections,
         required_rejections=rules.required_rejections,
     )
 
@@ -141,7 +144,17 @@ def _build_group_lines(
         )
         group_approvals = tuple(vote for vote in approvals if vote.counts_for in members)
         lines.append(Line(group.name, len(members), group.required, group_approvals, candidates))
-    return lines
+    return [_add_movable_approvals(line, group, lines) for line, group in zip(lines, groups, strict=True)]
+
+
+def _add_movable_approvals(line: Line, group: GroupRule, lines: Sequence[Line]) -> Line:
+    """Without these, a user would look required although the other groups' members can decide alone."""
+    # The members of a complete group who could take over are already among the awaited users.
+    sources = [other for other in lines if other is not line and 0 < other.missing < len(other.awaited)]
+    movable = [
+        vote for other in sources for vote in other.approvals if vote.counts_for.is_one_of(group.people)
+    ]
+    return line._replace(movable=tuple(movable)) if line.missing else line
 
 
 def _add_surplus_approval(lines: list[Line], groups: Sequence[GroupRule], vote: Vote) -> None:
@@ -158,8 +171,15 @@ def _add_surplus_approval(lines: list[Line], groups: Sequence[GroupRule], vote: 
 def summarize_checklist(checklist: Checklist, format_name: NameFormatter = str) -> str:
     """Return the short form, such as ``Finance 1 of 2: you or maria. Security 0 of 1: otto.``"""
     if checklist.has_groups:
-        return _summarize_groups(checklist, format_name, _MAX_SHORT_NAMES)
-    (line,) = checklist.lines
+        text = _summarize_groups(checklist, format_name, _MAX_SHORT_NAMES)
+    else:
+        text = _summarize_pool(checklist.lines[0], format_name)
+    if checklist.rejections:
+        return f"{text.removesuffix('.')}. {describe_votes(checklist.rejections, format_name)}"
+    return text
+
+
+def _summarize_pool(line: Line, format_name: NameFormatter) -> str:
     names = _list_awaited(line, format_name, _MAX_SHORT_NAMES)
     if line.required == 1:
         return f"Waiting for {names}" if names else "Waiting for an answer"
@@ -206,7 +226,14 @@ def _summarize_groups(
         names = _list_awaited(line, format_name, max_names, collectives)
         count = f"{_label_line(line)} {line.filled} of {line.required}"
         sentences.append(f"{count}: {names}." if names else f"{count}.")
+        sentences += _describe_movable_approvals(line, format_name)
     return " ".join(sentences)
+
+
+def _describe_movable_approvals(line: Line, format_name: NameFormatter) -> list[str]:
+    names = [name_voter(vote, format_name) for vote in line.movable]
+    subjects = ["Your approval" if name == YOU else f"The approval by {name}" for name in names]
+    return [f"{subject} can count for {_label_line(line)} instead." for subject in subjects]
 
 
 class Item(NamedTuple):
@@ -248,6 +275,7 @@ def _describe_line(checklist: Checklist, line: Line, format_name: NameFormatter)
         sentences.append("No assignee can give the remaining approvals now.")
     elif line.missing:
         sentences.append("Any user with permission on the Dag can approve.")
+    sentences += _describe_movable_approvals(line, format_name)
     label = _label_line(line) if checklist.has_groups else "Approvals"
     if line.required:
         label += f" {line.filled} of {line.required}"

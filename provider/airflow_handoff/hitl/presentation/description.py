@@ -118,6 +118,8 @@ class Description:
             return self._content_review_reason or "requires a comment"
         if self._content_review_reason:
             return self._content_review_reason
+        if self.checklist and self.checklist.rejections:
+            return "has a rejection"
         if not all(map(reader.is_same_as, self.turned_away)):
             return "has a user who tried to answer"
         if self.circumstances.has_blocked_work:

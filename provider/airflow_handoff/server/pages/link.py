@@ -20,8 +20,8 @@ from starlette.datastructures import QueryParams
 
 from airflow_handoff._schema import entries
 from airflow_handoff._store import records
-from airflow_handoff._text import capitalize_first
 from airflow_handoff.hitl.delivery.token import InvalidLink, LinkClaim
+from airflow_handoff.hitl.presentation.checklist import capitalize_you
 from airflow_handoff.hitl.question import APPROVE, COMMENT, REJECT
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.votes import describe_vote_to_voter, list_current_votes
@@ -300,7 +300,7 @@ def _render_outcome_page(
     if state and page["status"].kind == "pending":
         user = to_respondent(link.user, state.question.assigned_users)
         vote = state.find_vote(user)
-        page["own_vote"] = capitalize_first(describe_vote_to_voter(state, user) or "") if vote else ""
+        page["own_vote"] = capitalize_you(describe_vote_to_voter(state, user) or "") if vote else ""
         is_valid = not link.is_expired and stored_request.copy_with_vote_counted().digest == link.claim.digest
         page["may_reject"] = is_valid and vote is not None and vote.approved
     return render_page(request, "outcome.html", status, page=page, who=link.claim.user.name, by_link=True)

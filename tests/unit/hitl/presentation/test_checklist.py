@@ -115,8 +115,21 @@ def test_role_is_not_taken_for_a_required_user():
             POOL,
             {"lena": "Reject", "ada": "Approve"},
             "bob",
-            "Waiting for bob, 1 of 2",
-            ["ada approved.", "Waiting for bob.", "Rejections 1 of 2: You rejected."],
+            "Waiting for bob, 1 of 2. You rejected.",
+            ["Approvals 1 of 2: ada approved. Waiting for bob.", "Rejections 1 of 2: You rejected."],
+        ),
+        (
+            Rules(
+                groups=(group("a", 2, "ada bob cleo"), group("b", 1, "cleo dan")),
+                first=users("ada bob cleo dan"),
+            ),
+            {"cleo": "Approve"},
+            "ada bob dan",
+            "A 1 of 2: ada or bob. B 0 of 1: dan. The approval by cleo can count for B instead.",
+            [
+                "A 1 of 2: cleo approved. Waiting for ada or bob.",
+                "B 0 of 1: Waiting for dan. The approval by cleo can count for B instead.",
+            ],
         ),
         (
             Rules(required_approvals=2),

@@ -336,7 +336,8 @@ def convert_log_entry(log_entry: AnyLogEntry) -> TimelineEntry:
         case kinds.Withdrawn(note=note):
             return replace(entry, comment=note)
         case kinds.Reassigned(note=note, delegator=delegator, receiver=receiver):
-            return replace(entry, comment=note, other_users=[("from", str(delegator)), ("to", str(receiver))])
+            origin = [] if delegator == entry.user else [("from", str(delegator))]
+            return replace(entry, comment=note, other_users=[*origin, ("to", str(receiver))])
         case kinds.Unreadable(problem=problem):
             return replace(entry, notes=[f"audit log entry {log_entry.id}", problem])
     return entry

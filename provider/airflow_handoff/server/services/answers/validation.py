@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING, Any
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries, keys
 from airflow_handoff._store import audit_log, sql
-from airflow_handoff._text import capitalize_first
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates
 from airflow_handoff.hitl.delivery.links import build_required_actions_url
 from airflow_handoff.hitl.intake import Intake, decide_intake
+from airflow_handoff.hitl.presentation.checklist import capitalize_you
 from airflow_handoff.hitl.presentation.denials import address_denial
 from airflow_handoff.hitl.presentation.status import Ending, describe_ending
 from airflow_handoff.hitl.question import Answer, FormField, Respondent
@@ -141,7 +141,7 @@ def _convert_refusal(refusal: Refused, state: RequestState) -> ApiError:
             400, text, reasons=list(refusal.reasons), allowed=describe_allowed_answers(state.question)
         )
     if refusal.cause == "voted":
-        text = capitalize_first(text)
+        text = capitalize_you(text)
     return ApiError(status, text, code=refusal.cause)
 
 
@@ -383,7 +383,7 @@ def _describe_earlier_vote(access: Access, closed_options: tuple[str, ...]) -> R
             vote_description = describe_vote_to_voter(state, delegator)
     if not vote_description:
         return Restriction(on_behalf_of=delegator.name if delegator else "")
-    text = capitalize_first(vote_description)
+    text = capitalize_you(vote_description)
     # Until it is decided, voters may change their vote.
     if len(closed_options) != len(access.request.question.options):
         text += " You may still change your mind."
