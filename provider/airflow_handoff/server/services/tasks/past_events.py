@@ -88,8 +88,8 @@ def read_past_events(record: RequestRecord, after_try: int = 0) -> list[PastEven
         new_events = list(_convert_entry(entry, events))
         events += [replace(event, try_number=try_number, is_cleared=is_cleared) for event in new_events]
     row = attempts.read_latest_row(record, current_attempts) if current_attempts else None
-    if row is not None and (try_number := _find_answered_try(row, current_attempts)) is not None:
-        return _add_answer_in_row(events, row, try_number)
+    if row is not None and (answered_try := _find_answered_try(row, current_attempts)) is not None:
+        return _add_answer_in_row(events, row, answered_try)
     return events
 
 
