@@ -31,6 +31,8 @@ from airflow_handoff._store.sql import fetch_rows, fetch_scalar, open_read_sessi
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 if TYPE_CHECKING:
+    from uuid import UUID
+
     from sqlalchemy.sql import ColumnElement
 
     from airflow_handoff._store.sql import AnySelect
@@ -51,7 +53,7 @@ class Ending(NamedTuple):
     """When a task instance finished, and the Dag version that Airflow has recorded for it."""
 
     at: datetime | None
-    version_id: str | None
+    version_id: UUID | str | None
     started_at: datetime | None = None
 
 
@@ -79,10 +81,6 @@ class EffectiveVersion(NamedTuple):
     dag_hash: str | None
     created_at: datetime | None
     is_pinned: bool
-
-
-def _build_ending(ended_at: datetime | None, version_id: object) -> Ending:
-    return Ending(ended_at, None if version_id is None else str(version_id))
 
 
 def _match_instances(task_id: str, selector: InstanceSelector) -> ColumnElement[bool]:
@@ -137,7 +135,7 @@ class InstanceReader:
         for task_id, index, started_at, ended_at, updated_at, version_id, *columns in rows:
             state, pid, next_method, try_number, request_id, options_json, user_json = columns
             # Before Airflow 3.4, a task that is cleared and then skipped keeps the end date of its last run.
-            ending = _build_ending(updated_at if state == "skipped" else ended_at, version_id)
+            ending = Ending(updated_at if state == "skipped" else ended_at, version_id, started_at)
             chosen_options = None
             # After a timeout, Airflow writes the defaults, which on_timeout may have overruled.
             if parse_json(user_json):
@@ -150,7 +148,7 @@ class InstanceReader:
                 "has_request": request_id is not None,
                 "chosen": chosen_options or (),
             }
-            attempts.append((task_id, index, ending._replace(started_at=started_at), fields))
+            attempts.append((task_id, index, ending, fields))
         return attempts
 
     def read_decision_xcoms(self) -> list[tuple[str, int, str, Any]]:
@@ -259,7 +257,7 @@ def read_earlier_successes(
     query = query.where(TI.task_id.in_(task_ids), TI.state == "success")
     query = query.where(or_(TI.end_date < current.created_at, TI.dag_version_id != current.version_id))
     return [
-        SuccessfulInstance(task_id, index, iteration, _build_ending(ended_at, version_id))
+        SuccessfulInstance(task_id, index, iteration, Ending(ended_at, version_id))
         for task_id, index, iteration, ended_at, version_id in fetch_rows(query.order_by(TI.end_date))
     ]
 

@@ -92,6 +92,8 @@ def has_same_indexes(node: Node, decider: Node, items: ItemMatches) -> bool:
 def derive_decision(graph: Graph, node: Node, records: TaskRecords) -> InstanceDecision:
     """Interpret the records of an instance. Marking it as failed does not undo its decision."""
     decision = _interpret_records(graph, node, records)
+    if records.state != "skipped" and records.made_in is None and not records.has_moved:
+        return decision
     has_own_ending = Event.OUTCOME in records.entries or Event.MARKED_SKIPPED in records.entries
     is_passed_over = decision.state in ("skipped", NOT_ASKED) and not has_own_ending
     decision = decision._replace(

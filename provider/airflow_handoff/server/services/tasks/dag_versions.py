@@ -41,7 +41,9 @@ class RunVersions:
             return None
         candidates = [
             OtherVersion(version_id, self._read_graph(version_id))
-            for version_id in dict.fromkeys(self._list_candidates(ending.at, ending.version_id))
+            for version_id in dict.fromkeys(
+                self._list_candidates(ending.at, str(ending.version_id) if ending.version_id else None)
+            )
         ]
         fitting = (version for version in candidates if _has_children(version.graph, task_id, followed))
         version = next(fitting, candidates[0]) if followed else candidates[0]
@@ -54,7 +56,7 @@ class RunVersions:
     def _is_current(self, ending: Ending) -> bool:
         created_at = self.current.created_at
         is_later = created_at is not None and ending.at is not None and ending.at >= created_at
-        return is_later and ending.version_id == str(self.current.version_id)
+        return is_later and str(ending.version_id) == str(self.current.version_id)
 
     def _list_candidates(self, ended_at: datetime, recorded_id: str | None) -> Iterator[str | None]:
         """Yield the versions whose code an instance may have run, the most likely first."""

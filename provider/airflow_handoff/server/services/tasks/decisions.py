@@ -172,7 +172,7 @@ def _add_versions(
     ):
         records = replace(records, made_in=made_in)
     node = versions.graph.nodes[task_id]
-    if node.kind == "decision" and node.literal_lists and records.state == "success":
+    if node.kind == "decision" and node.literal_lists and records.state == "success" and ending.started_at:
         asked_in = versions.find_other_version(task_id, ending._replace(at=ending.started_at))
         if asked_in and edited_items.has_item_moved(node, index, asked_in.graph):
             records = replace(records, has_moved=True)
