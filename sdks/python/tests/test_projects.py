@@ -108,6 +108,17 @@ class ProjectTest(unittest.TestCase):
             self.assertIn("Git ignores: generated.py\n", messages)
             self.assertEqual(self.finish(self.start(bundle)), "first 1.5")
 
+    def test_hidden_files_are_named_and_links_stay_within_what_is_packed(self):
+        """A link does not lead into a folder that is left out."""
+        for name in (".aws/credentials", "data/rates.csv", ".git/objects/a"):
+            self.write(name, "")
+        (self.project / "shop" / "data").symlink_to("../data")
+        (self.project / "objects").symlink_to(".git/objects")
+        bundle, messages = self.pack("shop")
+        names = zipfile.ZipFile(io.BytesIO(bundle.read_bytes())).namelist()
+        self.assertEqual(("shop/data/rates.csv" in names, "objects/a" in names), (True, False))
+        self.assertIn("hidden files: .aws/credentials\n", messages)
+
     def test_project_without_own_imports_is_one_file(self):
         """A data file that it names gets a warning."""
         self.write("tasks.py", TASKS.replace("from shop import rates", "open('shop/rate.txt')"))

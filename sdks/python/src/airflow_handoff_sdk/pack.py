@@ -38,6 +38,7 @@ exec "${AIRFLOW_HANDOFF_PYTHON:-python3}" -m airflow_handoff_sdk.run "$0" "$@"
 exit 127
 """
 _MAX_LISTED_FILES = 10
+_USUAL_HIDDEN_FILES = (".gitignore", ".gitattributes", ".gitkeep", ".python-version")
 
 
 class PackError(Exception):
@@ -222,6 +223,11 @@ def _describe_import_error(error: BaseException, root: Path, entry: Path) -> str
 def _report_selection(folder: Path, selection: project.Selection) -> None:
     if selection.left_out:
         _report(f"left out: {_abbreviate_names(selection.left_out)}")
+    hidden = [
+        name for name in selection.files if "/." in f"/{name}" and not name.endswith(_USUAL_HIDDEN_FILES)
+    ]
+    if hidden:
+        _report(f"warning: the bundle has hidden files: {_abbreviate_names(hidden)}")
     ignored = project.find_git_ignored_files(folder, selection.files)
     if ignored:
         _report(f"warning: the bundle has files that Git ignores: {_abbreviate_names(ignored)}")

@@ -55,8 +55,16 @@ def _is_private(path: Path) -> bool:
 def _is_project_folder(path: Path, ancestors: tuple[Path, ...]) -> bool:
     if path.name in _CACHES or any((path / marker).exists() for marker in _MARKERS):
         return False
-    # A link to a package is part of the program, unlike one to a volume with data.
-    return not path.is_symlink() or (path.resolve() not in ancestors and any(path.glob("*.py")))
+    if not path.is_symlink():
+        return True
+    # A link to a package or within the project is part of the program, unlike one to a volume with data.
+    target = path.resolve()
+    if target in ancestors:
+        return False
+    if ancestors[0] in target.parents:
+        folders = [folder for folder in (target, *target.parents) if ancestors[0] in folder.parents]
+        return all(not _is_private(folder) and _is_project_folder(folder, ancestors) for folder in folders)
+    return any(path.glob("*.py"))
 
 
 def _is_bundle(path: Path, output: Path) -> bool:
