@@ -113,15 +113,17 @@ class InstanceReader:
         rows = fetch_rows(query.where(self._where, XComModel.key == XCom.ITEMS).distinct())
         return [(task_id, _parse_xcom_value(text)) for task_id, text in rows]
 
-    def read_attempts(self) -> list[tuple[str, int, Ending, dict[str, Any]]]:
-        """Return the task, map index and ending of each instance, with the fields of ``TaskRecords``."""
+    def read_attempts(self, known_ending: Ending | None) -> list[tuple[str, int, Ending, dict[str, Any]]]:
+        """Return the task, map index and ending of each instance, with the fields of ``TaskRecords``.
+
+        :param known_ending: Stands for that of every instance, whose dates are slow to read.
+        """
         from airflow.models.hitl import HITLDetail
 
+        ending_columns = (
+            () if known_ending else (TI.start_date, TI.end_date, TI.updated_at, TI.dag_version_id)
+        )
         query = self._select_columns(
-            TI.start_date,
-            TI.end_date,
-            TI.updated_at,
-            TI.dag_version_id,
             TI.state,
             TI.pid,
             TI.next_method,
@@ -129,13 +131,13 @@ class InstanceReader:
             HITLDetail.ti_id,
             cast(HITLDetail.chosen_options, Text),
             cast(HITLDetail.responded_by, Text),
+            *ending_columns,
         )
         rows = fetch_rows(query.outerjoin(HITLDetail, HITLDetail.ti_id == TI.id))
         attempts = []
-        for task_id, index, started_at, ended_at, updated_at, version_id, *columns in rows:
-            state, pid, next_method, try_number, request_id, options_json, user_json = columns
-            # Before Airflow 3.4, a task that is cleared and then skipped keeps the end date of its last run.
-            ending = Ending(updated_at if state == "skipped" else ended_at, version_id, started_at)
+        for row in rows:
+            task_id, index, state, pid, next_method, try_number, request_id, options_json, user_json = row[:9]
+            ending = known_ending or _build_ending(state, *row[9:])
             chosen_options = None
             # After a timeout, Airflow writes the defaults, which on_timeout may have overruled.
             if parse_json(user_json):
@@ -193,6 +195,17 @@ class InstanceReader:
             return query.join(XComModel, xcom_model.task_instance_id == TI.id)
         names = ("dag_id", "run_id", "task_id", "map_index")
         return query.join(XComModel, and_(*(getattr(XComModel, name) == getattr(TI, name) for name in names)))
+
+
+def _build_ending(
+    state: str | None,
+    started_at: datetime | None,
+    ended_at: datetime | None,
+    updated_at: datetime | None,
+    version_id: UUID | str | None,
+) -> Ending:
+    # Before Airflow 3.4, a task that is cleared and then skipped keeps the end date of its last run.
+    return Ending(updated_at if state == "skipped" else ended_at, version_id, started_at)
 
 
 def _parse_xcom_value(text: str | None) -> Any:

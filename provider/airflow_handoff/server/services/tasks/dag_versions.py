@@ -49,6 +49,13 @@ class RunVersions:
         version = next(fitting, candidates[0]) if followed else candidates[0]
         return None if version.version_id == str(self.current.version_id) else version
 
+    def infer_ending(self, run_after: datetime | None) -> Ending | None:
+        """Return an ending in the current version if no task of the run can have started in another."""
+        current = self.current
+        if current.is_pinned or current.created_at is None or run_after is None:
+            return None
+        return Ending(run_after, current.version_id) if current.created_at <= run_after else None
+
     def switch_to(self, version_id: str | None, graph: Graph) -> RunVersions:
         """Return the versions of this run as they relate to another one."""
         return RunVersions(self.current._replace(version_id=version_id, created_at=None), graph)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
+from datetime import datetime
 from typing import NamedTuple
 
 from airflow_handoff._store import starts
@@ -71,6 +72,7 @@ def _read_evidence(check: StartCheck, versions: RunVersions, record: RequestReco
         _select_instances(graph, record, [decider.task_id for decider in check.deciders], own_index_tasks),
         versions,
         _may_be_marked,
+        record.run_after,
     )
     derived_items = {}
     for decider in mapped_deciders:
@@ -101,7 +103,7 @@ def _read_choices(check: StartCheck, versions: RunVersions, record: RequestRecor
     instances = _select_instances(
         graph, record, [branch.task_id for branch in check.branches], own_index_tasks
     )
-    records_by_task = _read_records(instances, versions, _may_be_marked_branch)
+    records_by_task = _read_records(instances, versions, _may_be_marked_branch, record.run_after)
     return {
         branch.task_id: {
             index: branches.derive_choice(graph, branch, instance_records)
@@ -139,10 +141,13 @@ def _may_be_marked(instance: TaskRecords) -> bool:
 
 
 def _read_records(
-    instances: starts.InstanceReader, versions: RunVersions, may_be_marked: Callable[[TaskRecords], bool]
+    instances: starts.InstanceReader,
+    versions: RunVersions,
+    may_be_marked: Callable[[TaskRecords], bool],
+    run_after: datetime | None = None,
 ) -> dict[str, dict[int, TaskRecords]]:
     """Read the records of each instance, by task and map index."""
-    attempts = instances.read_attempts()
+    attempts = instances.read_attempts(versions.infer_ending(run_after))
     records_by_instance = {(task_id, index): TaskRecords(**fields) for task_id, index, _, fields in attempts}
     for task_id, index, key, value in instances.read_decision_xcoms():
         if (task_id, index) in records_by_instance:
