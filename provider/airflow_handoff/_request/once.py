@@ -119,6 +119,8 @@ def run_once(context: Mapping[str, Any], retries: int | None, name: str, call: C
     # On Airflow 3.3+, only earlier releases of Handoff wrote these.
     for entry in plugin_calls.fetch_once_results(context, retries):
         if entry["name"] == name:
+            if "json" in entry:
+                return json.loads(entry["json"])
             if "value" not in entry:
                 raise OnceUncertain(name, "it was too large for the audit log or cannot be decrypted")
             return entry["value"]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Any
@@ -14,6 +15,7 @@ from airflow_handoff._store import attempts, audit_log
 from airflow_handoff._store.attempts import Attempt
 from airflow_handoff._store.audit_log import AnyLogEntry, LogEntry
 from airflow_handoff._store.records import RequestRecord, TaskKey
+from airflow_handoff.hitl.question import find_json_problems
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.server.services.audit import reading
 
@@ -102,7 +104,10 @@ def read_reassignments(record: RequestRecord) -> list[Any]:
 
 
 def read_once_results(record: RequestRecord, after_try: int) -> list[dict[str, Any]]:
-    """Return the ``name`` of each ``once()`` call that ran, with its ``value`` if that is available."""
+    """Return the ``name`` of each ``once()`` call that ran, with its ``value`` if that is available.
+
+    A value that Airflow cannot pass to a task is returned as text, under ``json``.
+    """
     results = []
     log_entries = read_attempt_entries(
         record, Event.ONCE, from_attempts=_read_attempts_since_clear(record, after_try)
@@ -114,6 +119,8 @@ def read_once_results(record: RequestRecord, after_try: int) -> list[dict[str, A
         if once.encrypted is not None:
             with contextlib.suppress(ValueError):
                 result["value"] = audit_log.decrypt_value(once.encrypted)
+        if "value" in result and find_json_problems(result):
+            result = {"name": once.name, "json": json.dumps(result["value"])}
         results.append(result)
     return results
 
