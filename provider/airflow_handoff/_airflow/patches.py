@@ -135,7 +135,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         ),
         Patch(
             "ui-details",
-            ("server.middleware.airflow_ui",),
+            ("server.middleware.airflow_ui", "server.middleware.airflow_status"),
             "Extends the response of `GET .../hitlDetails` for browsers.",
             "Shows the status and validation errors in the Airflow UI, and prefills fields.",
             setting="ui_details",

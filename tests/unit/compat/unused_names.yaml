@@ -1,4 +1,5 @@
 # The Airflow versions that lack a name. On those, Handoff uses an alternative or does not offer the feature.
+airflow._shared.module_loading.find_path_from_directory: ["3.1"]
 airflow.dag_processing.dagbag.DagBag: ["3.1"]
 airflow.models.task_state_store.TaskStateStoreModel: ["3.1", "3.2"]
 airflow.observability.metrics.stats_utils: ["3.1"]
