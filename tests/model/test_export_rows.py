@@ -202,7 +202,8 @@ def test_messages_summarize_a_table(airflow, hooks, cli, edit):
     run.approve("ada", row_changes={f"INV-{number}": {"amount": "1.00"} for number in range(4100, 4112)})
     assert list(airflow.slack.buttons("UBOB")) == ["Review request"]
     (row,) = listed(run, "inbox", "bob")
-    assert "60 rows · 2 attachments" in row
+    assert "39,535.39 EUR · 60 rows" in row
+    assert "2 attachments" in row
     assert "Review individually: has a table" in row
     shown = cli("show", f"{run.dag_id}/R/review").stdout
     assert "Only the first 20 rows" in shown
