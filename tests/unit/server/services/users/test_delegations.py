@@ -155,7 +155,7 @@ async def test_reassign_one_request(api, dag_id):
     assert json.loads(line.extra)["detail"] == "bob for alice, reassigned by alice"
     path = f"/handoff/answer?dag_id={dag_id}&run_id=run&task_id=gate"
     shown = (await api.call("GET", path, user="bob", cookie=True)).text
-    assert "from alice to you" in shown
+    assert "alice</strong> reassigned to you" in shown
     assert "He has ordered it" in shown
     # A delegation that begins or ends later takes nothing of it.
     await delegate(api, "alice", to="admin")
