@@ -117,7 +117,7 @@ def _accept_any_executor() -> Iterator[None]:
 
 @contextlib.contextmanager
 def _use_dags_folder(folder: Path) -> Iterator[None]:
-    """Let a Dag file find other files through the setting for the Dags folder."""
+    """Set the Dags folder temporarily, because a Dag file may use it to find other files."""
     from airflow import settings
 
     if folder in _configured_folders:

@@ -1,4 +1,4 @@
-"""Say who decides a request, from the rules that its task will build."""
+"""Describe who decides a request, from the rules that its task will build."""
 
 from __future__ import annotations
 

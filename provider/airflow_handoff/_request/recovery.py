@@ -151,7 +151,7 @@ def evaluate_answer(runner: Runner, state: RequestState, event: PastEvent) -> Ac
 def log_lost_answer(
     runner: Runner, state: RequestState, event: PastEvent, *, is_overtaken: bool = False
 ) -> None:
-    """Say why a user is asked again."""
+    """Explain why a user is asked again."""
     if is_overtaken:
         reason = "it did not decide the request at the time"
     elif not event.matches_question(state):

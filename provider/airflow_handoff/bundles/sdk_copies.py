@@ -79,7 +79,7 @@ def _read_text(file: Path) -> str:
 
 
 def describe_conflict(language: str, project: Path) -> str | None:
-    """Say how to share one copy, if the workspace of a project has several."""
+    """Explain how to share one copy, if the workspace of a project has several."""
     workspace = find_workspace(language, project)
     copies = find_used_copies(language, workspace) if workspace else {}
     if len(copies) < 2:
@@ -94,7 +94,7 @@ def describe_conflict(language: str, project: Path) -> str | None:
 
 
 def describe_outdated_copy(language: str, version: str, program: Program) -> str | None:
-    """Say how to upgrade the SDK of a program, if its *version* is older than Handoff's."""
+    """Explain how to upgrade the SDK of a program, if its *version* is older than Handoff's."""
     current = read_sdk_version(language)
     if not _parse_version(version) or _parse_version(version) >= _parse_version(current):
         return None

@@ -169,7 +169,7 @@ def describe_event(
 
 
 def _describe_progress(description: Description, format_name: NameFormatter) -> tuple[str, ...]:
-    """Say who has voted, who is still needed and who tried to answer. A plain question needs none of it."""
+    """Describe who has voted, who is still needed and who tried to answer, except for a plain question."""
     checklist = description.checklist
     lines = []
     if checklist is not None and description.state is not None and not checklist.is_single_answer:

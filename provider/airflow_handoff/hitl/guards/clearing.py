@@ -97,11 +97,11 @@ def _find_skipped_tasks(
     graph: Graph, source: Node, rerun: Instance, instances: Collection[Instance]
 ) -> set[str]:
     """Return the tasks with a skipped instance that *rerun* affects."""
-    skipped = (one for one in instances if one.state == "skipped" and one.task_id in graph.nodes)
+    skipped = (ti for ti in instances if ti.state == "skipped" and ti.task_id in graph.nodes)
     return {
-        one.task_id
-        for one in skipped
-        if any(_find_affected_instances(source, rerun, graph.nodes[one.task_id], {one.task_id: [one]}))
+        ti.task_id
+        for ti in skipped
+        if any(_find_affected_instances(source, rerun, graph.nodes[ti.task_id], {ti.task_id: [ti]}))
     }
 
 

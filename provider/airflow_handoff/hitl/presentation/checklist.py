@@ -189,7 +189,7 @@ def _summarize_pool(line: Line, format_name: NameFormatter) -> str:
 
 
 def describe_deciders(rules: Rules, collectives: Collection[Respondent] = ()) -> str:
-    """Say who decides a request that has just opened, and who can after each escalation step.
+    """Describe who decides a request that has just opened, and who can after each escalation step.
 
     :param collectives: The assignees that stand for an unknown number of users, such as a role.
     """

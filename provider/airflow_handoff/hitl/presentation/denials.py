@@ -1,4 +1,4 @@
-"""Tell users in the second person why they cannot answer."""
+"""Explain why a user cannot answer, in the second person."""
 
 from __future__ import annotations
 

@@ -138,7 +138,7 @@ def describe_choice(options: Sequence[str]) -> str:
 
 
 def describe_ending(ending: Ending, format_name: NameFormatter = str) -> Status:
-    """Say who has decided a request, or why it is closed without a decision."""
+    """Describe who has decided a request, or why it is closed without a decision."""
     if ending.outcome in _FIXED_TEXTS:
         label, text = _FIXED_TEXTS[ending.outcome]
         return Status("closed", text, label)
