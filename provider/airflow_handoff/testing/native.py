@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import copy
+import functools
 import inspect
 import os
 import subprocess
 import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -46,6 +47,16 @@ class _ProgramCoordinator(ExecutableCoordinator):
         return Launch(command=self.argv, schema_version=SCHEMA_VERSION, what=str(self.path))
 
 
+class _ProgramOperator(RuntimeFunctionOperator):
+    """Runs one task of a native Dag. Its function comes from :func:`_declare_function`."""
+
+    template_fields = ()
+
+    def _bind_arguments(self, arguments: Mapping[str, Any]) -> list[dict[str, Any]]:
+        """Pass references as in production, so that the arguments keep their types."""
+        return list(vars(self.python_callable)["bindings"])
+
+
 def is_sdk_program(path: Path) -> bool:
     """Return whether a file is an SDK program instead of an Airflow Dag file."""
     return is_native_dag_file(path) or (path.suffix == ".py" and b"airflow_handoff_sdk" in path.read_bytes())
@@ -75,32 +86,36 @@ def load_native_dags(path: Path, dag_id: str | None = None) -> dict[str, DAG]:
 
 def _build_runnable_dag(entry: Mapping[str, Any], program: _ProgramCoordinator) -> DAG:
     serialized_tasks = {task["task_id"]: task for task in list_serialized_tasks(entry["data"]["dag"])}
-
-    class Operator(RuntimeFunctionOperator):
-        template_fields = ()
-
-        def _bind_arguments(self, arguments: Mapping[str, Any]) -> list[dict[str, Any]]:
-            """Pass references as in production, so that the arguments keep their types."""
-            return list(serialized_tasks[self.task_id].get("_arg_bindings", ()))
-
-    def build_program_task(source: Any, dag: DAG, **options: Any) -> Any:
-        # The program finds its own item by the map index, so these lists only set the number of instances.
-        expand = serialized_tasks[source.task_id].get("op_kwargs_expand_input", {"value": {}})
-        expand_kwargs = {
-            name: _resolve_expand_input(value, dag) for name, value in unwrap_mapping(expand["value"]).items()
-        }
-
-        def stand_in() -> None: ...
-
-        parameters = [inspect.Parameter(name, inspect.Parameter.KEYWORD_ONLY) for name in expand_kwargs]
-        stand_in.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
-        task: Any = function_decorator(Operator, runtime=program, dag=dag, **options)(stand_in)
-        if expand_kwargs:
-            return task.expand(**expand_kwargs).operator
-        return task().operator
-
+    build_task = functools.partial(_build_program_task, program, serialized_tasks)
     # Airflow would create no task instances for a test run outside of the Dag's dates.
-    return build_dag(entry, build_program_task, schedule=None, start_date=None, end_date=None, catchup=False)
+    return build_dag(entry, build_task, schedule=None, start_date=None, end_date=None, catchup=False)
+
+
+def _build_program_task(
+    program: _ProgramCoordinator, serialized_tasks: Mapping[str, Any], source: Any, dag: DAG, **options: Any
+) -> Any:
+    serialized_task = serialized_tasks[source.task_id]
+    # The program finds its own item by the map index, so these lists only set the number of instances.
+    expand = serialized_task.get("op_kwargs_expand_input", {"value": {}})
+    expand_kwargs = {
+        name: _resolve_expand_input(value, dag) for name, value in unwrap_mapping(expand["value"]).items()
+    }
+    bindings = serialized_task.get("_arg_bindings", ())
+    decorate = function_decorator(_ProgramOperator, runtime=program, dag=dag, **options)
+    task: Any = decorate(_declare_function(expand_kwargs, bindings))
+    if expand_kwargs:
+        return task.expand(**expand_kwargs).operator
+    return task().operator
+
+
+def _declare_function(names: Iterable[str], bindings: Iterable[dict[str, Any]]) -> Callable[..., None]:
+    """Return a new function without a body, which has these parameters and carries the task's bindings."""
+
+    def stand_in() -> None: ...
+
+    parameters = [inspect.Parameter(name, inspect.Parameter.KEYWORD_ONLY) for name in names]
+    vars(stand_in).update(__signature__=inspect.Signature(parameters), bindings=bindings)
+    return stand_in
 
 
 def _resolve_expand_input(value: Any, dag: DAG) -> Any:
