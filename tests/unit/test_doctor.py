@@ -28,7 +28,7 @@ from airflow_handoff.doctor import deployment, examination
 from airflow_handoff.doctor.cli import doctor
 from airflow_handoff.doctor.deployment import Stub
 from airflow_handoff.doctor.examination import run_all_checks
-from airflow_handoff.doctor.finding import Finding
+from airflow_handoff.doctor.finding import DoctorFinding
 from airflow_handoff.exceptions import HandoffError
 
 pytestmark = pytest.mark.slow
@@ -452,7 +452,7 @@ def test_output_has_only_findings(monkeypatch, recwarn):
 
     def examine(**_):
         warnings.warn("deprecated", stacklevel=1)
-        return [Finding("base-url", "warning", "subject", "said")]
+        return [DoctorFinding("base-url", "warning", "subject", "said")]
 
     monkeypatch.setattr(examination, "run_all_checks", examine)
     assert CliRunner().invoke(doctor).output.endswith("0 errors, 1 warning.\n")
@@ -460,7 +460,7 @@ def test_output_has_only_findings(monkeypatch, recwarn):
 
 
 def test_documented_codes_exist():
-    """Finding codes are public, so every documented one must still be in the source."""
+    """DoctorFinding codes are public, so every documented one must still be in the source."""
     rows = re.findall(r"^\| (`.*?) \|", (ROOT / "docs/operations/doctor.md").read_text(), re.MULTILINE)
     source = "".join(path.read_text() for path in (ROOT / "provider/airflow_handoff/doctor").glob("*.py"))
     assert rows

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 
-class Finding(msgspec.Struct, frozen=True):
+class DagFinding(msgspec.Struct, frozen=True):
     """A probable mistake in a Dag."""
 
     name: str
@@ -47,12 +47,12 @@ class Check(msgspec.Struct, frozen=True):
     check_request: Callable[[RequestTask], Problems] | None = None
     check_dag: Callable[[CheckedDag], Problems] | None = None
 
-    def build_findings(self, problems: Problems) -> Iterator[Finding]:
+    def build_findings(self, problems: Problems) -> Iterator[DagFinding]:
         """Yield a finding for each problem that its task does not silence."""
         for task, message in problems:
             if not is_finding_ignored(task, self.name):
                 file = task.dag.fileloc if task.dag else ""
-                yield Finding(self.name, file, task.dag_id, task.task_id, message, self.remedy)
+                yield DagFinding(self.name, file, task.dag_id, task.task_id, message, self.remedy)
 
 
 def _build_warning_check(name: str) -> Check:
@@ -171,16 +171,16 @@ CHECKS = (
 )
 
 
-def check_request(request: RequestTask) -> Iterator[Finding]:
+def check_request(request: RequestTask) -> Iterator[DagFinding]:
     """Yield the findings that need only a request and its neighbors."""
     for check in CHECKS:
         if check.check_request:
             yield from check.build_findings(check.check_request(request))
 
 
-def check_dag(dag: CheckedDag) -> list[Finding]:
+def check_dag(dag: CheckedDag) -> list[DagFinding]:
     """Return all findings of a Dag."""
-    findings: list[Finding] = []
+    findings: list[DagFinding] = []
     for check in CHECKS:
         if check.check_dag:
             findings += check.build_findings(check.check_dag(dag))

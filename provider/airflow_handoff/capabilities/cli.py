@@ -12,7 +12,7 @@ from airflow_handoff._text import format_count_with_noun
 from airflow_handoff.output import ErrorHandlingGroup, json_option
 
 if TYPE_CHECKING:
-    from airflow_handoff.capabilities.checks import Finding
+    from airflow_handoff.capabilities.checks import ManifestFinding
     from airflow_handoff.capabilities.config import Config, MatrixTarget
     from airflow_handoff.capabilities.project import Project
 
@@ -142,7 +142,7 @@ def check(
     raise SystemExit(1 if has_errors else 0)
 
 
-def _print_findings(findings: list[Finding], manifest_count: int, as_json: bool) -> None:
+def _print_findings(findings: list[ManifestFinding], manifest_count: int, as_json: bool) -> None:
     errors = [finding for finding in findings if not finding.warning]
     warnings = [finding for finding in findings if finding.warning]
     if as_json:
@@ -161,7 +161,7 @@ def _print_findings(findings: list[Finding], manifest_count: int, as_json: bool)
     click.echo(f"{summary}.")
 
 
-def _dump_finding(finding: Finding) -> dict[str, object]:
+def _dump_finding(finding: ManifestFinding) -> dict[str, object]:
     return {
         "path": finding.path,
         "line": finding.line,

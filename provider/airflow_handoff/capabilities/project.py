@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
 
-from airflow_handoff.capabilities.checks import Finding, ManifestContext, check_manifest
+from airflow_handoff.capabilities.checks import ManifestContext, ManifestFinding, check_manifest
 from airflow_handoff.capabilities.checks.finding import SECTIONS
 from airflow_handoff.capabilities.checks.shape import SHAPE_RULES
 from airflow_handoff.capabilities.checks.tiers import list_unmet_musts
@@ -26,7 +26,7 @@ from airflow_handoff.capabilities.modes import flatten_modes
 from airflow_handoff.exceptions import CapabilitiesError
 
 
-def check_sdk(source: SdkSource, *, require_evidence: bool = False) -> tuple[Finding, ...]:
+def check_sdk(source: SdkSource, *, require_evidence: bool = False) -> tuple[ManifestFinding, ...]:
     """
     Validate an SDK's files and return all findings, including those for unreadable files.
 
@@ -40,7 +40,7 @@ def check_sdk(source: SdkSource, *, require_evidence: bool = False) -> tuple[Fin
         is_evidence = error.path == str(evidence_path(source.manifest))
         file_kind = "evidence" if is_evidence else "manifest"
         fix = "Fix this file so that the remaining checks can run."
-        return (Finding(error.path, error.line or 1, f"unreadable-{file_kind}", error.reason, fix),)
+        return (ManifestFinding(error.path, error.line or 1, f"unreadable-{file_kind}", error.reason, fix),)
 
 
 def read_subject(source: SdkSource) -> ManifestContext:

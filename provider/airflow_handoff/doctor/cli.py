@@ -10,7 +10,7 @@ from warnings import catch_warnings, simplefilter
 import click
 
 from airflow_handoff._text import format_count_with_noun
-from airflow_handoff.doctor.finding import Finding
+from airflow_handoff.doctor.finding import DoctorFinding
 from airflow_handoff.output import json_option, reserve_stdout
 
 _DATABASE_URL_VARIABLE = "AIRFLOW__DATABASE__SQL_ALCHEMY_CONN"
@@ -47,7 +47,7 @@ def doctor(as_json: bool, no_probe: bool, everything: bool) -> None:
         except ImportError as error:
             message = f"Dags with approvals cannot run, but other Dags can: {error}"
             advice = "upgrade Handoff, or use a supported Airflow version"
-            findings = [Finding("airflow-incompatible", "error", "plugin", message, advice)]
+            findings = [DoctorFinding("airflow-incompatible", "error", "plugin", message, advice)]
         else:
             findings = run_all_checks(
                 probing=not no_probe, progress=lambda line: click.echo(f"... {line}", err=True)

@@ -10,7 +10,7 @@ from airflow.sdk import DAG, task
 
 from airflow_handoff._airflow import plugin_calls
 from airflow_handoff.compat.errors import AirflowFailException, AirflowSkipException
-from airflow_handoff.doctor.finding import START_CHECK_REMEDY, Finding
+from airflow_handoff.doctor.finding import START_CHECK_REMEDY, DoctorFinding
 
 __all__ = ["doctor_dag"]
 
@@ -51,7 +51,7 @@ def check_worker(ti: Any = None) -> None:
     findings = run_all_checks(progress=log.info)
     if not plugin_calls.is_start_check_enabled(ti):
         message = "the server that this worker calls does not run the start check"
-        findings.append(Finding("guard-off", "error", "execution API", message, START_CHECK_REMEDY))
+        findings.append(DoctorFinding("guard-off", "error", "execution API", message, START_CHECK_REMEDY))
     for finding in findings:
         log.log(_LOG_LEVELS[finding.level], "%s", _format_finding(finding))
     if errors := [finding for finding in findings if finding.level == "error"]:
@@ -75,6 +75,6 @@ def _skip_approval(context: object) -> None:
     raise AirflowSkipException("This approval only tests the start check.")
 
 
-def _format_finding(finding: Finding) -> str:
+def _format_finding(finding: DoctorFinding) -> str:
     advice = f" -> {finding.advice}" if finding.advice else ""
     return f"{finding.check}  {finding.subject}: {finding.said}{advice}"

@@ -8,7 +8,7 @@ from datetime import timedelta
 from airflow_handoff._airflow import accounts
 from airflow_handoff._store import dags, retention, users
 from airflow_handoff.compat.policies import has_cluster_policy
-from airflow_handoff.doctor.finding import Finding
+from airflow_handoff.doctor.finding import DoctorFinding
 
 #: A run starts shortly before its first audit log entry, which may be the first of a new deployment.
 _FIRST_ENTRY_DELAY = timedelta(hours=1)
@@ -29,15 +29,15 @@ def is_readable() -> bool:
     return True
 
 
-def check_access() -> Iterator[Finding]:
+def check_access() -> Iterator[DoctorFinding]:
     """List the checks that cannot run in this process."""
     if not is_readable():
         message = f"this process cannot read the database, so these checks did not run: {_DATABASE_CHECKS}"
         advice = "open /handoff/v1/health on the API server as an Admin"
-        yield Finding("not-checked", "warning", "metadata database", message, advice)
+        yield DoctorFinding("not-checked", "warning", "metadata database", message, advice)
 
 
-def check_audit_log() -> Iterator[Finding]:
+def check_audit_log() -> Iterator[DoctorFinding]:
     """Report an audit log that was cleaned while a run with a request is still open."""
     try:
         run = retention.read_oldest_open_run()
@@ -51,10 +51,10 @@ def check_audit_log() -> Iterator[Finding]:
         f"since {run.started_at:%Y-%m-%d %H:%M}, so a retry can lose its votes"
     )
     advice = "retain the log table for longer than any run stays open"
-    yield Finding("audit-log-short", "warning", "audit log", message, advice)
+    yield DoctorFinding("audit-log-short", "warning", "audit log", message, advice)
 
 
-def check_registration_role() -> Iterator[Finding]:
+def check_registration_role() -> Iterator[DoctorFinding]:
     """Report that every new user gets a role that may mark approvals as successful."""
     try:
         role = accounts.get_registration_role()
@@ -64,10 +64,10 @@ def check_registration_role() -> Iterator[Finding]:
     if permissions >= _MARK_SUCCESS_PERMISSIONS:
         message = "every new user gets this role, which may mark any approval as successful"
         advice = "set AUTH_USER_REGISTRATION_ROLE to a role that cannot edit Variables, such as User"
-        yield Finding("registration-role", "warning", f"role {role}", message, advice)
+        yield DoctorFinding("registration-role", "warning", f"role {role}", message, advice)
 
 
-def check_program_approvals() -> Iterator[Finding]:
+def check_program_approvals() -> Iterator[DoctorFinding]:
     """List the approvals that a program asks for by itself, if there is a cluster policy."""
     if not has_cluster_policy() or not is_readable():
         return
@@ -76,4 +76,4 @@ def check_program_approvals() -> Iterator[Finding]:
             if task.get("_handoff_approval"):
                 message = "the program asks for this approval by itself, so no cluster policy applies to it"
                 advice = "use ApprovalWith or ApproveValue in Go, and approval_with or approve_value in Rust"
-                yield Finding("policy-not-applied", "warning", f"{dag_id}.{task_id}", message, advice)
+                yield DoctorFinding("policy-not-applied", "warning", f"{dag_id}.{task_id}", message, advice)

@@ -14,7 +14,7 @@ from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.compat.versions import HAS_PARAM_SCHEMAS, IS_UNTESTED, LATEST_TESTED
 from airflow_handoff.coordinators.languages import Language
 from airflow_handoff.doctor import database, deployment, exercises, guards, patches, runtimes
-from airflow_handoff.doctor.finding import Finding
+from airflow_handoff.doctor.finding import DoctorFinding
 from airflow_handoff.doctor.imports import check_imports
 from airflow_handoff.doctor.probe import probe_program
 from airflow_handoff.exceptions import HandoffError
@@ -28,7 +28,7 @@ _MAX_PROBES = 200
 _MAX_REQUESTS = 20
 
 
-def check_configuration() -> tuple[list[Finding], dict[str, Any]]:
+def check_configuration() -> tuple[list[DoctorFinding], dict[str, Any]]:
     """Check the configuration without starting any program, and return the findings and valid runtimes."""
     coordinators, findings = runtimes.load_json_option("sdk", "coordinators")
     routes, route_findings = runtimes.load_json_option("sdk", "queue_to_coordinator")
@@ -45,26 +45,30 @@ def check_configuration() -> tuple[list[Finding], dict[str, Any]]:
     return findings, {**sdk_runtimes, **handoff_runtimes}
 
 
-def check_server() -> Iterator[Finding]:
+def check_server() -> Iterator[DoctorFinding]:
     """Check the versions, plugin, base URL, keys and options that HITL requires."""
     version_list = ", ".join(f"{name} {version}" for name, version in deployment.read_versions().items())
-    yield Finding("versions", "ok", "Airflow", version_list)
+    yield DoctorFinding("versions", "ok", "Airflow", version_list)
     yield from _check_version_limits(deployment.read_versions())
     yield from patches.check_guards()
     yield from guards.check_guards_work()
     yield from guards.check_policies_reach_subclasses()
     if not deployment.is_plugin_registered():
         advice = "install Handoff from its repository on the API server"
-        yield Finding(
+        yield DoctorFinding(
             "no-plugin", "error", "plugin", "the 'handoff' plugin is not registered with Airflow", advice
         )
     url = urlsplit(deployment.read_option("api", "base_url"))
     if not url.geturl() and not deployment.read_link_key_strings():
         # This is Airflow's default. A notification that fails without it is reported as nobody-told.
-        yield Finding("base-url", "ok", "[api] base_url", "not set; notifications and callback URLs need it")
+        yield DoctorFinding(
+            "base-url", "ok", "[api] base_url", "not set; notifications and callback URLs need it"
+        )
     elif not url.scheme or not url.hostname:
         message = "not an absolute URL, so links to requests will not work"
-        yield Finding("base-url", "warning", "[api] base_url", message, "set it to the URL of the Airflow UI")
+        yield DoctorFinding(
+            "base-url", "warning", "[api] base_url", message, "set it to the URL of the Airflow UI"
+        )
     for key in deployment.read_link_key_strings():
         if len(key) < _MIN_KEY_CHARS:
             message = (
@@ -72,13 +76,15 @@ def check_server() -> Iterator[Finding]:
                 f"{len(key)}"
             )
             advice = "generate one with `python -c 'import secrets; print(secrets.token_urlsafe(32))'`"
-            yield Finding("short-key", "error", "[handoff] secret_key", message, advice)
+            yield DoctorFinding("short-key", "error", "[handoff] secret_key", message, advice)
     for problem in deployment.describe_invalid_settings():
         subject = problem.partition(" is ")[0]
-        yield Finding("setting", "error", subject, problem, "fix the value; the default is used until then")
+        yield DoctorFinding(
+            "setting", "error", subject, problem, "fix the value; the default is used until then"
+        )
 
 
-def check_requests() -> Iterator[Finding]:
+def check_requests() -> Iterator[DoctorFinding]:
     """Find unanswerable requests, undelivered notifications and roles that cannot see the inbox."""
     try:
         abandoned_ids = [key.ti_id for key in assignees.find_abandoned_requests()[:_MAX_REQUESTS]]
@@ -93,22 +99,22 @@ def check_requests() -> Iterator[Finding]:
     for role in roles_without_inbox:
         message = "users with this role can answer requests but cannot see the inbox"
         advice = f"airflow roles add-perms '{role}' --action can_read --resource Plugins"
-        yield Finding("inbox-hidden", "warning", f"role {role}", message, advice)
+        yield DoctorFinding("inbox-hidden", "warning", f"role {role}", message, advice)
     for record in abandoned_records:
         message = "none of the assignees can log in any longer"
         advice = "reassign it: handoff hand-over REQUEST --from USER --to USER"
-        yield Finding("nobody-left", "warning", _format_request_name(record), message, advice)
+        yield DoctorFinding("nobody-left", "warning", _format_request_name(record), message, advice)
     for record in undelivered_records:
         message = "no notification could be delivered"
         advice = "see the request page or the task's log for the cause"
-        yield Finding("nobody-told", "warning", _format_request_name(record), message, advice)
+        yield DoctorFinding("nobody-told", "warning", _format_request_name(record), message, advice)
 
 
 def _format_request_name(record: RequestRecord) -> str:
     return str(TaskKey(record.dag_id, record.run_id, record.task_id, record.map_index))
 
 
-def check_variables() -> Iterator[Finding]:
+def check_variables() -> Iterator[DoctorFinding]:
     """Check that the Variables that authorization depends on can be decrypted and parsed."""
     for name, parse_value in (
         (keys.Variable.REVOKED_LINKS, revocations.parse_revocations),
@@ -117,23 +123,23 @@ def check_variables() -> Iterator[Finding]:
         try:
             parse_value(variables.read_from_database(name))
         except HandoffError as error:
-            yield Finding(
+            yield DoctorFinding(
                 "unreadable-variable", "error", f"Variable {name}", str(error), "repair the Variable"
             )
         except Exception:
             return  # Workers have no database access.
 
 
-def check_secrets_backends() -> Iterator[Finding]:
+def check_secrets_backends() -> Iterator[DoctorFinding]:
     """Report copies of Handoff's Variables outside the metadata database, where it cannot update them."""
     for name in (keys.Variable.DELEGATIONS, keys.Variable.FIRST_LOGINS, keys.Variable.REVOKED_LINKS):
         for backend in variables.list_other_backends_with(name):
             message = f"{backend} has this Variable, but Handoff updates it only in the metadata database"
             advice = "remove it from that backend, after copying it to the database if that lacks it"
-            yield Finding("variable-in-backend", "warning", f"Variable {name}", message, advice)
+            yield DoctorFinding("variable-in-backend", "warning", f"Variable {name}", message, advice)
 
 
-def _check_version_limits(versions: dict[str, str]) -> Iterator[Finding]:
+def _check_version_limits(versions: dict[str, str]) -> Iterator[DoctorFinding]:
     airflow_version = versions.get("apache-airflow-core", "")
     fastapi_version = versions.get("fastapi", "")
     if not HAS_PARAM_SCHEMAS:
@@ -142,22 +148,22 @@ def _check_version_limits(versions: dict[str, str]) -> Iterator[Finding]:
             "other pages that need a login do not work either (signed links, the API and the CLI do), and "
             "allow_self_approval=False requires the plugin"
         )
-        yield Finding(
+        yield DoctorFinding(
             "version-limit", "warning", f"Airflow {airflow_version}", message, "upgrade to the latest 3.1"
         )
     if IS_UNTESTED:
         tested_version = ".".join(map(str, LATEST_TESTED))
         message = f"Handoff was tested up to Airflow {tested_version}, not with {airflow_version}"
-        yield Finding("untested-version", "warning", "Airflow", message, "upgrade Handoff")
+        yield DoctorFinding("untested-version", "warning", "Airflow", message, "upgrade Handoff")
     parts = fastapi_version.split(".")
     if airflow_version.startswith("3.2.") and len(parts) > 1 and parts[1].isdigit() and int(parts[1]) >= 137:
         message = f"Airflow {airflow_version} does not start with fastapi {fastapi_version}"
-        yield Finding("version-limit", "error", "fastapi", message, "pip install 'fastapi<0.137'")
+        yield DoctorFinding("version-limit", "error", "fastapi", message, "pip install 'fastapi<0.137'")
 
 
 def run_all_checks(
     *, probing: bool = True, progress: Callable[[str], None] = lambda line: None
-) -> list[Finding]:
+) -> list[DoctorFinding]:
     """
     Run every check that is possible on this host.
 
@@ -204,7 +210,9 @@ def _list_probe_targets(name: str, coordinator: Language) -> list[tuple[str, Sim
     return targets
 
 
-def _probe_programs(name: str, coordinator: object, progress: Callable[[str], None]) -> Iterator[Finding]:
+def _probe_programs(
+    name: str, coordinator: object, progress: Callable[[str], None]
+) -> Iterator[DoctorFinding]:
     if not isinstance(coordinator, Language) or not hasattr(coordinator, "prepare"):
         return
     for subject, task_instance in _list_probe_targets(name, coordinator):
@@ -214,7 +222,7 @@ def _probe_programs(name: str, coordinator: object, progress: Callable[[str], No
         except HandoffError as error:
             # Duplicate bundles and unsupported schemas have already been reported.
             if coordinator.kind == "jar" or coordinator.finds_itself:
-                yield Finding("not-launched", "error", subject, str(error), "see the message")
+                yield DoctorFinding("not-launched", "error", subject, str(error), "see the message")
             continue
         try:
             if prepared.launch is not None:

@@ -13,7 +13,7 @@ from airflow_handoff._store import audit_log, history, inbox
 from airflow_handoff.compat import secrets
 from airflow_handoff.compat.versions import get_installed_versions
 from airflow_handoff.doctor import database
-from airflow_handoff.doctor.finding import Finding
+from airflow_handoff.doctor.finding import DoctorFinding
 from airflow_handoff.exceptions import describe_import_error
 
 _ADVICE = "install the packages in Airflow's constraints file, and upgrade Handoff"
@@ -23,7 +23,7 @@ _PROVIDERS = ("smtp", "slack", "apprise")
 _UNUSED_DAG_ID = "handoff doctor"
 
 
-def exercise_features() -> Iterator[Finding]:
+def exercise_features() -> Iterator[DoctorFinding]:
     """Yield one finding for each feature that can run in this process."""
     exercises: dict[str, Callable[[], None]] = {
         "masking": _mask_value,
@@ -37,15 +37,15 @@ def exercise_features() -> Iterator[Finding]:
         except Exception as error:
             yield report_failure(feature, error)
         else:
-            yield Finding("feature-works", "ok", feature, "works with the installed packages")
+            yield DoctorFinding("feature-works", "ok", feature, "works with the installed packages")
 
 
-def report_failure(feature: str, error: Exception) -> Finding:
+def report_failure(feature: str, error: Exception) -> DoctorFinding:
     """Return the finding for a feature that raised an error."""
-    return Finding("feature-broken", "error", feature, _describe_error(error), _ADVICE)
+    return DoctorFinding("feature-broken", "error", feature, _describe_error(error), _ADVICE)
 
 
-def check_providers() -> Iterator[Finding]:
+def check_providers() -> Iterator[DoctorFinding]:
     """Report installed providers whose hooks cannot be imported. Dags might not use them."""
     for name in _PROVIDERS:
         distribution = f"apache-airflow-providers-{name}"
@@ -55,7 +55,7 @@ def check_providers() -> Iterator[Finding]:
             importlib.import_module(f"airflow.providers.{name}.hooks.{name}")
         except Exception as error:
             advice = f"to send notifications with it, install Handoff with the extra {name}"
-            yield Finding("provider-broken", "warning", distribution, _describe_error(error), advice)
+            yield DoctorFinding("provider-broken", "warning", distribution, _describe_error(error), advice)
 
 
 def _describe_error(error: Exception) -> str:

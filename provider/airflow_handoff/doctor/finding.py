@@ -15,7 +15,7 @@ START_CHECK_REMEDY = (
 
 
 @dataclass(frozen=True)
-class Finding:
+class DoctorFinding:
     """
     The result of one check.
 

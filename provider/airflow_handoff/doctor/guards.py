@@ -9,7 +9,7 @@ from types import ModuleType
 from airflow.sdk import DAG, BaseOperator, task_group
 
 from airflow_handoff.compat.versions import HAS_REGIONS
-from airflow_handoff.doctor.finding import UPGRADE_ADVICE, Finding
+from airflow_handoff.doctor.finding import UPGRADE_ADVICE, DoctorFinding
 from airflow_handoff.hitl.guards import graph, stored_rules
 from airflow_handoff.hitl.guards.evidence import Evidence, InstanceDecision
 from airflow_handoff.hitl.guards.start_check import StartCheck
@@ -19,7 +19,7 @@ _OPERATORS = "airflow_handoff.operators.hitl"
 _KINDS = {"ask": "decision", "ask_each": "decision", "summary": "summary", "pay": None}
 
 
-def check_guards_work() -> Iterator[Finding]:
+def check_guards_work() -> Iterator[DoctorFinding]:
     """Load the guards, and check that a small Dag that this Airflow serializes would be guarded."""
     try:
         for name in ("middleware.marks", "middleware.records", "services.tasks.starts"):
@@ -31,7 +31,7 @@ def check_guards_work() -> Iterator[Finding]:
     except Exception as error:
         problems = [f"Dags with approvals cannot run, but other Dags can: {type(error).__name__}: {error}"]
     if problems:
-        yield Finding("airflow-incompatible", "error", "guards", "; ".join(problems), UPGRADE_ADVICE)
+        yield DoctorFinding("airflow-incompatible", "error", "guards", "; ".join(problems), UPGRADE_ADVICE)
 
 
 def _build_sample_dag(hitl: ModuleType) -> DAG:
@@ -68,7 +68,7 @@ def _find_graph_problems(dag_graph: graph.Graph | None) -> Iterator[str]:
         yield "the gate of a loop is not recognized"
 
 
-def check_policies_reach_subclasses() -> Iterator[Finding]:
+def check_policies_reach_subclasses() -> Iterator[DoctorFinding]:
     """Check that a rule which a cluster policy assigns applies to a subclass."""
     try:
         hitl = importlib.import_module(_OPERATORS)
@@ -80,4 +80,4 @@ def check_policies_reach_subclasses() -> Iterator[Finding]:
     except Exception as error:
         problem = f"a rule cannot be assigned to an approval: {type(error).__name__}: {error}"
     if problem:
-        yield Finding("airflow-incompatible", "error", "cluster policies", problem, UPGRADE_ADVICE)
+        yield DoctorFinding("airflow-incompatible", "error", "cluster policies", problem, UPGRADE_ADVICE)

@@ -9,12 +9,12 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from airflow_handoff.compat.versions import IS_LATEST_OR_NEWER
-from airflow_handoff.doctor.finding import Finding
+from airflow_handoff.doctor.finding import DoctorFinding
 
 _PACKAGE_ROOT = Path(__file__).parents[1]
 
 
-def check_imports() -> Iterator[Finding]:
+def check_imports() -> Iterator[DoctorFinding]:
     """Report each missing name. Older Airflow versions are skipped, because they lack newer features."""
     if not IS_LATEST_OR_NEWER:
         return
@@ -26,7 +26,7 @@ def check_imports() -> Iterator[Finding]:
         except (ImportError, AttributeError):
             message = f"cannot be imported, but is required by {', '.join(sorted(importers))}"
             advice = "upgrade Handoff, or use a supported Airflow version"
-            yield Finding("airflow-incompatible", "error", f"{module}.{name}", message, advice)
+            yield DoctorFinding("airflow-incompatible", "error", f"{module}.{name}", message, advice)
 
 
 @functools.cache

@@ -16,7 +16,7 @@ from airflow_handoff._airflow.supervisor.native import find_unmapped_bundles
 from airflow_handoff._airflow.supervisor.probe import find_incompatibilities
 from airflow_handoff.compat.settings import get_boolean
 from airflow_handoff.doctor import deployment
-from airflow_handoff.doctor.finding import START_CHECK_REMEDY, UPGRADE_ADVICE, Finding
+from airflow_handoff.doctor.finding import START_CHECK_REMEDY, UPGRADE_ADVICE, DoctorFinding
 
 #: What is possible while each setting is off.
 _RISKS_BY_SETTING = {
@@ -29,17 +29,19 @@ _RISKS_BY_SETTING = {
 }
 
 
-def check_patches() -> Iterator[Finding]:
+def check_patches() -> Iterator[DoctorFinding]:
     """Report each patch that applies here, and whether Airflow still has the members and routes it needs."""
     for patch in chain.from_iterable(PATCHES.values()):
         if not patch.is_applicable():
             continue
         if patch.setting and not get_boolean(patch.setting):
-            yield Finding("airflow-change", "ok", patch.name, f"disabled by [handoff] {patch.setting}")
+            yield DoctorFinding("airflow-change", "ok", patch.name, f"disabled by [handoff] {patch.setting}")
         elif problems := _find_patch_problems(patch):
-            yield Finding("airflow-incompatible", "error", patch.name, "; ".join(problems), UPGRADE_ADVICE)
+            yield DoctorFinding(
+                "airflow-incompatible", "error", patch.name, "; ".join(problems), UPGRADE_ADVICE
+            )
         else:
-            yield Finding("airflow-change", "ok", patch.name, patch.change)
+            yield DoctorFinding("airflow-change", "ok", patch.name, patch.change)
 
 
 def _find_patch_problems(patch: Patch) -> list[str]:
@@ -52,7 +54,7 @@ def _find_patch_problems(patch: Patch) -> list[str]:
         return [*problems, f"Airflow's routes cannot be listed: {error}"]
 
 
-def check_routes() -> Iterator[Finding]:
+def check_routes() -> Iterator[DoctorFinding]:
     """Report the state-changing routes that this release of Handoff does not know."""
     try:
         unknown_routes = routes.find_unreviewed_routes()
@@ -60,19 +62,19 @@ def check_routes() -> Iterator[Finding]:
         return
     for route in unknown_routes:
         message = "Handoff does not know this route, so users might get past an approval with it"
-        yield Finding("unreviewed-route", "warning", route, message, UPGRADE_ADVICE)
+        yield DoctorFinding("unreviewed-route", "warning", route, message, UPGRADE_ADVICE)
 
 
-def check_guards() -> Iterator[Finding]:
+def check_guards() -> Iterator[DoctorFinding]:
     """Report the protections that the configuration of this process disables."""
     for patch in chain.from_iterable(PATCHES.values()):
         if patch.setting in _RISKS_BY_SETTING and not get_boolean(patch.setting):
             cause = patch.setting if get_boolean("guards") else "guards"
             message = f"disabled by [handoff] {cause}, so {_RISKS_BY_SETTING[patch.setting]}"
-            yield Finding("guard-off", "warning", patch.name, message, f"set [handoff] {cause} = True")
+            yield DoctorFinding("guard-off", "warning", patch.name, message, f"set [handoff] {cause} = True")
 
 
-def check_execution_api() -> Iterator[Finding]:
+def check_execution_api() -> Iterator[DoctorFinding]:
     """Ask the server in ``[core] execution_api_server_url``, if any, whether it checks task starts."""
     subject = "[core] execution_api_server_url"
     url = deployment.read_option("core", "execution_api_server_url")
@@ -82,19 +84,19 @@ def check_execution_api() -> Iterator[Finding]:
         status = _fetch_status(f"{url.rstrip('/')}/{routes.START_CHECK_PROBE}")
     except (OSError, ValueError, HTTPException) as error:
         message = f"cannot tell whether this server runs the start check: {error}"
-        yield Finding(
+        yield DoctorFinding(
             "start-check-unknown", "warning", subject, message, "start it, and run this on a worker"
         )
         return
     if status == 204:
-        yield Finding("start-check-active", "ok", subject, "this server runs the start check")
+        yield DoctorFinding("start-check-active", "ok", subject, "this server runs the start check")
     elif status == 404:
         message = f"this server does not run the start check, so {_RISKS_BY_SETTING['start_check']}"
-        yield Finding("guard-off", "warning", subject, message, START_CHECK_REMEDY)
+        yield DoctorFinding("guard-off", "warning", subject, message, START_CHECK_REMEDY)
     else:
         message = f"got status {status}, probably from a login proxy, so the start check cannot be probed"
         advice = "exempt /execution/ from the proxy's login, or set this option to the API server's own URL"
-        yield Finding("start-check-unknown", "warning", subject, message, advice)
+        yield DoctorFinding("start-check-unknown", "warning", subject, message, advice)
 
 
 class _NoRedirects(urllib.request.HTTPRedirectHandler):
@@ -120,15 +122,15 @@ def _fetch_status(url: str) -> int:
         return error.code
 
 
-def check_unchecked_starts(errors: Mapping[str, int]) -> Iterator[Finding]:
+def check_unchecked_starts(errors: Mapping[str, int]) -> Iterator[DoctorFinding]:
     """Report the errors of the start check in Dags without approvals, given by type."""
     if errors:
         counts = ", ".join(f"{count} after {name}" for name, count in errors.items())
         message = f"the check failed in this process, and only Dags without approvals ran: {counts}"
-        yield Finding("start-unchecked", "error", "start-check", message, "check the API server log")
+        yield DoctorFinding("start-unchecked", "error", "start-check", message, "check the API server log")
 
 
-def check_dag_parsers() -> Iterator[Finding]:
+def check_dag_parsers() -> Iterator[DoctorFinding]:
     """Report Dag bundles for which Airflow cannot choose a coordinator to parse native Dags."""
     try:
         bundles = find_unmapped_bundles()
@@ -140,4 +142,4 @@ def check_dag_parsers() -> Iterator[Finding]:
             effect = f"Handoff patches Airflow to use {fallback!r}"
         message = f"several coordinators could parse its native Dags, so {effect}"
         advice = f"add {json.dumps({bundle: fallback or 'COORDINATOR'})} to [sdk] dag_bundle_to_coordinator"
-        yield Finding("ambiguous-parser", "warning", f"Dag bundle {bundle!r}", message, advice)
+        yield DoctorFinding("ambiguous-parser", "warning", f"Dag bundle {bundle!r}", message, advice)

@@ -7,7 +7,7 @@ from typing import Any
 
 from airflow_handoff.coordinators.launch import Launch, PreparedLaunch
 from airflow_handoff.coordinators.run import Run
-from airflow_handoff.doctor.finding import Finding
+from airflow_handoff.doctor.finding import DoctorFinding
 from airflow_handoff.doctor.runtimes import mask_secrets
 from airflow_handoff.exceptions import LaunchError
 from airflow_handoff.wire.messages import parse_request
@@ -37,7 +37,9 @@ class _SilentSupervisor:
     observe_data = observe_invalid_input = send_frame = write_records = log_message = _ignore_event
 
 
-def probe_program(subject: str, coordinator: Any, launch: Launch, environment: dict[str, str]) -> Finding:
+def probe_program(
+    subject: str, coordinator: Any, launch: Launch, environment: dict[str, str]
+) -> DoctorFinding:
     """
     Start a program as its coordinator would, and report whether it connects.
 
@@ -55,13 +57,13 @@ def probe_program(subject: str, coordinator: Any, launch: Launch, environment: d
     else:
         if run.connected_at is not None:
             message = f"connected after {run.connected_at - started_at:.1f} s"
-            return Finding("connects", "ok", subject, message)
+            return DoctorFinding("connects", "ok", subject, message)
     message = mask_secrets(str(failure))
     if has_timed_out:
-        return Finding(
+        return DoctorFinding(
             "slow-start", "error", subject, message, "raise task_startup_timeout if it needs longer"
         )
-    return Finding(
+    return DoctorFinding(
         "dies-at-start",
         "error",
         subject,

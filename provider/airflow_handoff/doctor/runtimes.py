@@ -21,7 +21,7 @@ from airflow_handoff.bundles.index import NOT_PACKED_ADVICE, NOT_PACKED_REASON, 
 from airflow_handoff.coordinators.languages import Language
 from airflow_handoff.coordinators.launch import UnsupportedSchema, apply_schema_policy
 from airflow_handoff.doctor import deployment
-from airflow_handoff.doctor.finding import Finding
+from airflow_handoff.doctor.finding import DoctorFinding
 from airflow_handoff.doctor.queues import find_class_problem
 from airflow_handoff.process.leftovers import find_abandoned_processes
 from airflow_handoff.process.watchdog import ORPHAN_GRACE_SECONDS
@@ -38,40 +38,40 @@ MAX_ROOT_ENTRIES = 100_000
 _INTERPRETER_ATTRIBUTES = ("java_executable", "node_executable", "python_executable")
 
 
-def load_json_option(section: str, option: str) -> tuple[Mapping[str, Any], list[Finding]]:
+def load_json_option(section: str, option: str) -> tuple[Mapping[str, Any], list[DoctorFinding]]:
     """Read an option that contains a JSON object."""
     try:
         value = deployment.read_json_option(section, option)
     except ValueError as error:
-        return {}, [Finding("not-json", "error", f"[{section}] {option}", str(error), "use valid JSON")]
+        return {}, [DoctorFinding("not-json", "error", f"[{section}] {option}", str(error), "use valid JSON")]
     if isinstance(value, Mapping):
         return value, []
     message = f"expected a JSON object, got {type(value).__name__}"
-    return {}, [Finding("not-json", "error", f"[{section}] {option}", message, "use a JSON object")]
+    return {}, [DoctorFinding("not-json", "error", f"[{section}] {option}", message, "use a JSON object")]
 
 
 def instantiate_coordinators(
     section: str, option: str, specs: Mapping[str, Any]
-) -> tuple[dict[str, Any], list[Finding]]:
+) -> tuple[dict[str, Any], list[DoctorFinding]]:
     """Instantiate the coordinators in an option, and return the valid ones and the findings."""
     valid_coordinators: dict[str, Any] = {}
-    findings: list[Finding] = []
+    findings: list[DoctorFinding] = []
     for name in specs:
         subject = f"[{section}] {option} {name!r}"
         problem = deployment.find_coordinator_problem(name, specs, f"[{section}] {option}")
         if problem:
             is_about_keyword = find_class_problem(name, specs, f"[{section}] {option}") is None
             check = "misspelt-keyword" if is_about_keyword else "misspelt-class"
-            findings.append(Finding(check, "error", subject, problem, "correct the entry"))
+            findings.append(DoctorFinding(check, "error", subject, problem, "correct the entry"))
             continue
         try:
             coordinator = _instantiate_coordinator(specs[name])
         except Exception as error:
             message = f"cannot be instantiated: {type(error).__name__}: {error}"
-            findings.append(Finding("wrong-value", "error", subject, message, "correct its kwargs"))
+            findings.append(DoctorFinding("wrong-value", "error", subject, message, "correct its kwargs"))
             continue
         problems = [_classify_problem(subject, text) for text in getattr(coordinator, "problems", ())]
-        findings += problems or [Finding("coordinator", "ok", subject, type(coordinator).__name__)]
+        findings += problems or [DoctorFinding("coordinator", "ok", subject, type(coordinator).__name__)]
         findings += [
             *_check_pass_env(subject, coordinator),
             *_check_builtin_coordinator(subject, coordinator),
@@ -89,19 +89,19 @@ def _instantiate_coordinator(spec: Mapping[str, Any]) -> object:
     return coordinator_class(**dict(spec.get("kwargs") or {}))
 
 
-def _classify_problem(subject: str, message: str) -> Finding:
+def _classify_problem(subject: str, message: str) -> DoctorFinding:
     check, advice = next((check, advice) for phrase, check, advice in _PROBLEMS if phrase in message)
-    return Finding(check, "error", subject, message, advice)
+    return DoctorFinding(check, "error", subject, message, advice)
 
 
-def _check_builtin_coordinator(subject: str, coordinator: object) -> Iterator[Finding]:
+def _check_builtin_coordinator(subject: str, coordinator: object) -> Iterator[DoctorFinding]:
     if type(coordinator).__module__.startswith("airflow.sdk."):
         message = (
             "Airflow's built-in coordinator ignores execution_timeout, passes its entire environment "
             "(including secrets) to programs, and leaves their child processes running"
         )
         name = type(coordinator).__name__
-        yield Finding(
+        yield DoctorFinding(
             "stock-coordinator",
             "warning",
             subject,
@@ -110,16 +110,16 @@ def _check_builtin_coordinator(subject: str, coordinator: object) -> Iterator[Fi
         )
 
 
-def _check_pass_env(subject: str, coordinator: object) -> Iterator[Finding]:
+def _check_pass_env(subject: str, coordinator: object) -> Iterator[DoctorFinding]:
     for pattern in getattr(coordinator, "pass_env", ()):
         if str(pattern) in ("*", "AIRFLOW*", "AIRFLOW__*"):
             message = f"pass_env contains {pattern!r}, which exposes Airflow's secrets to every program"
-            yield Finding(
+            yield DoctorFinding(
                 "environment", "warning", subject, message, "list only the variables that programs need"
             )
 
 
-def check_queue_routes(routes: Mapping[str, Any], coordinators: Mapping[str, Any]) -> Iterator[Finding]:
+def check_queue_routes(routes: Mapping[str, Any], coordinators: Mapping[str, Any]) -> Iterator[DoctorFinding]:
     """Check that each queue is routed to a configured coordinator."""
     for queue, key in routes.items():
         if key not in coordinators:
@@ -127,17 +127,21 @@ def check_queue_routes(routes: Mapping[str, Any], coordinators: Mapping[str, Any
             message = (
                 f"coordinator {key!r} is not in [sdk] coordinators{format_suggestion(str(key), coordinators)}"
             )
-            yield Finding("unknown-coordinator", "error", subject, message, "correct one of the two names")
+            yield DoctorFinding(
+                "unknown-coordinator", "error", subject, message, "correct one of the two names"
+            )
 
 
-def check_stub_queues(routes: Mapping[str, Any], valid_coordinators: Mapping[str, Any]) -> Iterator[Finding]:
+def check_stub_queues(
+    routes: Mapping[str, Any], valid_coordinators: Mapping[str, Any]
+) -> Iterator[DoctorFinding]:
     """Check that each stub task has a coordinator and a program."""
     try:
         stubs_by_queue = deployment.read_stubs_by_queue()
     except Exception:
         message = "the queues of stub tasks were not checked, because this process cannot read the database"
         advice = "run the doctor on a host with database access, or try one stub task of each queue"
-        yield Finding("queues-unread", "warning", "Dags", message, advice)
+        yield DoctorFinding("queues-unread", "warning", "Dags", message, advice)
         return
     coordinators = {queue: valid_coordinators.get(str(routes.get(queue))) for queue in sorted(stubs_by_queue)}
     bypassing_queues = [
@@ -150,14 +154,14 @@ def check_stub_queues(routes: Mapping[str, Any], valid_coordinators: Mapping[str
         subject = f"queue {queue!r}"
         if queue in routes:
             task_count = format_count_with_noun(len(tasks), "stub task")
-            yield Finding("queue", "ok", subject, f"{task_count}, routed to {routes[queue]!r}")
+            yield DoctorFinding("queue", "ok", subject, f"{task_count}, routed to {routes[queue]!r}")
             yield from _check_programs_exist(valid_coordinators.get(str(routes[queue])), tasks)
             yield from _check_ignored_options(tasks)
             continue
         task_names = ", ".join(f"{task.dag_id}.{task.task_id}" for task in tasks[:5])
         hint = format_suggestion(queue, routes)
         message = f"not routed to a coordinator, so its stub tasks will fail ({task_names}){hint}"
-        yield Finding(
+        yield DoctorFinding(
             "misspelt-queue",
             "error",
             subject,
@@ -166,7 +170,7 @@ def check_stub_queues(routes: Mapping[str, Any], valid_coordinators: Mapping[str
         )
 
 
-def _check_bypassed_backends(queues: Sequence[str]) -> Iterator[Finding]:
+def _check_bypassed_backends(queues: Sequence[str]) -> Iterator[DoctorFinding]:
     backends = (
         ("xcom-backend", "[core] xcom_backend", "XCom", get_custom_xcom_backend()),
         ("state-backend", "[workers] state_store_backend", "state store", get_state_store_backend()),
@@ -178,19 +182,19 @@ def _check_bypassed_backends(queues: Sequence[str]) -> Iterator[Finding]:
                 f"{backend}, so their tasks can read references instead of values"
             )
             advice = "use the coordinators in airflow_handoff.coordinators"
-            yield Finding(check, "warning", setting, message, advice)
+            yield DoctorFinding(check, "warning", setting, message, advice)
 
 
-def _check_ignored_options(tasks: Sequence[deployment.Stub]) -> Iterator[Finding]:
+def _check_ignored_options(tasks: Sequence[deployment.Stub]) -> Iterator[DoctorFinding]:
     """Report task options that have no effect on stubs."""
     for task in tasks:
         if task.ignored_options:
             message = f"Airflow applies these options to Python tasks only: {', '.join(task.ignored_options)}"
             advice = "use @task.runtime, or implement the behavior in the program"
-            yield Finding("unheeded", "warning", f"{task.dag_id}.{task.task_id}", message, advice)
+            yield DoctorFinding("unheeded", "warning", f"{task.dag_id}.{task.task_id}", message, advice)
 
 
-def _check_programs_exist(coordinator: object, tasks: Sequence[deployment.Stub]) -> Iterator[Finding]:
+def _check_programs_exist(coordinator: object, tasks: Sequence[deployment.Stub]) -> Iterator[DoctorFinding]:
     """Find stub tasks that no bundle implements. JARs are skipped because they do not declare tasks."""
     if not isinstance(coordinator, Language) or coordinator.finds_itself or not coordinator.roots:
         return
@@ -210,10 +214,10 @@ def _check_programs_exist(coordinator: object, tasks: Sequence[deployment.Stub])
         else:
             continue
         advice = "correct the name in the Dag or the program, or deploy the bundle"
-        yield Finding("no-program", "error", f"{dag_id}.{task_id}", message, advice)
+        yield DoctorFinding("no-program", "error", f"{dag_id}.{task_id}", message, advice)
 
 
-def check_interpreters(name: str, coordinator: object) -> Iterator[Finding]:
+def check_interpreters(name: str, coordinator: object) -> Iterator[DoctorFinding]:
     """Check that a runtime's interpreter exists and reports its version."""
     for attribute in _INTERPRETER_ATTRIBUTES:
         command = getattr(coordinator, attribute, None)
@@ -222,7 +226,7 @@ def check_interpreters(name: str, coordinator: object) -> Iterator[Finding]:
         path = shutil.which(command)
         if path is None:
             message = f"{attribute} is {command!r}, which is neither on PATH nor an executable file"
-            yield Finding(
+            yield DoctorFinding(
                 "no-interpreter", "error", name, message, f"install it, or set {attribute} to its path"
             )
             continue
@@ -233,66 +237,74 @@ def check_interpreters(name: str, coordinator: object) -> Iterator[Finding]:
                 capture_output=True, text=True, timeout=30, check=False,
             )  # fmt: skip
         except (OSError, subprocess.TimeoutExpired) as error:
-            yield Finding(
+            yield DoctorFinding(
                 "no-interpreter", "error", name, f"cannot run {path}: {error}", "try running it manually"
             )
             continue
         output = (process.stdout + process.stderr).strip().partition("\n")[0]
         if process.returncode:
-            yield Finding(
+            yield DoctorFinding(
                 "no-interpreter", "error", name, f"{path} failed: {output[:200]}", "try running it manually"
             )
         else:
-            yield Finding("interpreter", "ok", name, f"{path}: {output}")
+            yield DoctorFinding("interpreter", "ok", name, f"{path}: {output}")
 
 
-def check_module_file(name: str, coordinator: object) -> Iterator[Finding]:
+def check_module_file(name: str, coordinator: object) -> Iterator[DoctorFinding]:
     """Check that a runtime's module file exists. The probe cannot, because the SDK connects first."""
     module = getattr(coordinator, "module", None)
     if isinstance(module, (str, Path)) and str(module).endswith(".py") and not Path(module).is_file():
         message = f"the module file {str(module)!r} does not exist"
-        yield Finding("no-module", "error", name, message, "deploy the file, or correct the path")
+        yield DoctorFinding("no-module", "error", name, message, "deploy the file, or correct the path")
 
 
-def check_bundles(name: str, coordinator: object) -> Iterator[Finding]:
+def check_bundles(name: str, coordinator: object) -> Iterator[DoctorFinding]:
     """Check each bundle of a runtime."""
     if not isinstance(coordinator, Language) or coordinator.finds_itself:
         return
     if not coordinator.roots:
         location = getattr(coordinator, "dag_bundle_name", None) or "the Dag bundle of each task"
-        yield Finding("bundles", "ok", name, f"searches for programs in {location}")
+        yield DoctorFinding("bundles", "ok", name, f"searches for programs in {location}")
         return
     missing_roots = [root for root in coordinator.roots if not root.exists()]
     for root in missing_roots:
         message = f"the {coordinator.root_name} directory {root} does not exist"
-        yield Finding("no-root", "error", name, message, "create the directory, or correct the path")
+        yield DoctorFinding("no-root", "error", name, message, "create the directory, or correct the path")
     for root in coordinator.roots:
         if has_more_entries_than(MAX_ROOT_ENTRIES, root):
             message = f"{root} has more than {MAX_ROOT_ENTRIES:,} entries, which are scanned for every task"
-            yield Finding(
+            yield DoctorFinding(
                 "root-too-large", "error", name, message, "use a directory that contains only bundles"
             )
             return
     catalogue = coordinator.index().scan()
-    for entry in catalogue.rejected:
-        is_edited = "changed after packing" in entry.reason
-        check = "bundle-edited" if is_edited else "bundle-rejected"
-        yield Finding(check, "error", str(entry.path), entry.reason, "pack it again, or remove it")
-    for entry in catalogue.list_unpacked_programs():
-        yield Finding("not-packed", "warning", str(entry.path), NOT_PACKED_REASON, NOT_PACKED_ADVICE)
-    # Missing directories were reported above.
-    unreadable_entries = [entry for entry in catalogue.unreadable if entry.path not in missing_roots]
-    for entry in unreadable_entries:
-        yield Finding("no-root", "error", str(entry.path), entry.reason, "give the worker's user read access")
+    yield from _check_unusable_files(catalogue, missing_roots)
     yield from _check_duplicate_dags(name, catalogue)
     yield from _check_schema_versions(coordinator, catalogue)
     existing_roots = [root for root in coordinator.roots if root not in missing_roots]
     if existing_roots and not catalogue.entries and not catalogue.rejected:
         locations = ", ".join(map(str, existing_roots))
-        yield Finding("no-bundles", "warning", name, f"no bundles found in {locations}", "deploy the bundles")
+        yield DoctorFinding(
+            "no-bundles", "warning", name, f"no bundles found in {locations}", "deploy the bundles"
+        )
 
 
-def check_orphaned_processes() -> Iterator[Finding]:
+def _check_unusable_files(catalogue: Catalogue, missing_roots: Sequence[Path]) -> Iterator[DoctorFinding]:
+    """Report what is rejected, not packed or unreadable. The caller reports *missing_roots*."""
+    for entry in catalogue.rejected:
+        is_edited = "changed after packing" in entry.reason
+        check = "bundle-edited" if is_edited else "bundle-rejected"
+        yield DoctorFinding(check, "error", str(entry.path), entry.reason, "pack it again, or remove it")
+    for entry in catalogue.list_unpacked_programs():
+        yield DoctorFinding("not-packed", "warning", str(entry.path), NOT_PACKED_REASON, NOT_PACKED_ADVICE)
+    unreadable_entries = [entry for entry in catalogue.unreadable if entry.path not in missing_roots]
+    for entry in unreadable_entries:
+        yield DoctorFinding(
+            "no-root", "error", str(entry.path), entry.reason, "give the worker's user read access"
+        )
+
+
+def check_orphaned_processes() -> Iterator[DoctorFinding]:
     """Report orphaned processes whose task and watchdog were both killed."""
     orphans = find_abandoned_processes()
     if orphans:
@@ -302,7 +314,7 @@ def check_orphaned_processes() -> Iterator[Finding]:
     if orphans:
         process_list = ", ".join(f"{pid} ({command})" for pid, command in sorted(orphans.items()))
         message = f"still running after their task and watchdog exited: {process_list}"
-        yield Finding(
+        yield DoctorFinding(
             "left-behind", "warning", "processes", message, f"kill {' '.join(map(str, sorted(orphans)))}"
         )
 
@@ -325,7 +337,7 @@ def has_more_entries_than(limit: int, root: Path) -> bool:
     return False
 
 
-def _check_duplicate_dags(name: str, catalogue: Catalogue) -> Iterator[Finding]:
+def _check_duplicate_dags(name: str, catalogue: Catalogue) -> Iterator[DoctorFinding]:
     paths_by_dag: dict[str, list[str]] = {}
     for bundle in catalogue.bundles():
         for dag_id in bundle.metadata.dags:
@@ -333,10 +345,10 @@ def _check_duplicate_dags(name: str, catalogue: Catalogue) -> Iterator[Finding]:
     for dag_id, paths in paths_by_dag.items():
         if len(paths) > 1:
             message = f"the Dag {dag_id!r} is in more than one bundle: {' and '.join(paths)}"
-            yield Finding("bundle-duplicate", "error", name, message, "remove all but one")
+            yield DoctorFinding("bundle-duplicate", "error", name, message, "remove all but one")
 
 
-def _check_schema_versions(coordinator: object, catalogue: Catalogue) -> Iterator[Finding]:
+def _check_schema_versions(coordinator: object, catalogue: Catalogue) -> Iterator[DoctorFinding]:
     for bundle in catalogue.bundles():
         schema = bundle.metadata.schema_version
         if bundle.kind == "jar" and schema is None:
@@ -349,13 +361,13 @@ def _check_schema_versions(coordinator: object, catalogue: Catalogue) -> Iterato
                 list_candidate_schemas(schema),
             )
         except UnsupportedSchema as error:
-            yield Finding("schema-skew", "error", str(bundle.path), str(error), "set schema_policy")
+            yield DoctorFinding("schema-skew", "error", str(bundle.path), str(error), "set schema_policy")
             continue
         if chosen_schema != schema:
             advice = "if tasks fail, rebuild it with an SDK for this Airflow version"
-            yield Finding("schema-skew", "warning", str(bundle.path), explanation, advice)
+            yield DoctorFinding("schema-skew", "warning", str(bundle.path), explanation, advice)
         else:
-            yield Finding("bundle", "ok", str(bundle.path), f"{contents}: {explanation}")
+            yield DoctorFinding("bundle", "ok", str(bundle.path), f"{contents}: {explanation}")
 
 
 def mask_secrets(text: str) -> str:

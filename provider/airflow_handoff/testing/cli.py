@@ -25,7 +25,7 @@ from airflow_handoff.testing.script import (
 )
 
 if TYPE_CHECKING:
-    from airflow_handoff._lint.checks import Finding
+    from airflow_handoff._lint.checks import DagFinding
     from airflow_handoff.testing.human import FinishedRun, TaskKey
 EXIT_FAILED = 1
 EXIT_NO_ANSWER = 3
@@ -131,7 +131,7 @@ class Reporter:
     def __init__(self, out: TextIO, as_json: bool) -> None:
         self.out = out
         self.as_json = as_json
-        self.findings: list[Finding] = []
+        self.findings: list[DagFinding] = []
 
     def print_findings(self) -> None:
         """Print the Dag's findings on stderr, after the logs of its tasks."""

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, cast
 from pydantic_core import to_jsonable_python
 
 from airflow_handoff._airflow import dagtest, inprocess
-from airflow_handoff._lint.checks import Finding
+from airflow_handoff._lint.checks import DagFinding
 from airflow_handoff.exceptions import EnvironmentUnfit
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates, map_voters_to_delegators
 from airflow_handoff.hitl.fields.base import to_text
@@ -94,7 +94,7 @@ class FinishedRun:
     end: dagtest.RunEnd
     asked: list[AskedRequest] = field(default_factory=list)
     #: What ``handoff check`` reports for the Dag.
-    findings: list[Finding] = field(default_factory=list)
+    findings: list[DagFinding] = field(default_factory=list)
 
     @property
     def state(self) -> str:
@@ -171,7 +171,7 @@ class Human:
     def __init__(self) -> None:
         self._script = Script()
         #: The findings of all Dags that were run, which pytest lists after the tests.
-        self.findings: list[Finding] = []
+        self.findings: list[DagFinding] = []
 
     def will(
         self,

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from airflow_handoff._airflow import dagfiles
-from airflow_handoff._lint.checks import CHECKS, Finding, check_dag
+from airflow_handoff._lint.checks import CHECKS, DagFinding, check_dag
 from airflow_handoff._lint.dag import CheckedDag
 from airflow_handoff._lint.explanation import format_explanation, serialize_explanation
 from airflow_handoff._text import format_count_with_noun
@@ -53,7 +53,7 @@ class Report:
     dag_ids: list[str] = field(default_factory=list)
     explanations: list[str] = field(default_factory=list)
     requests: list[dict[str, Any]] = field(default_factory=list)
-    findings: list[Finding] = field(default_factory=list)
+    findings: list[DagFinding] = field(default_factory=list)
     errors: list[FileError] = field(default_factory=list)
     warnings: list[FileError] = field(default_factory=list)
 
@@ -152,7 +152,7 @@ def _describe_failure(failure: dagfiles.ImportFailure) -> FileError:
     return FileError(_shorten_path(failure.file), failure.line, message)
 
 
-def collect_findings(dag: DAG) -> list[Finding]:
+def collect_findings(dag: DAG) -> list[DagFinding]:
     """Return the findings of a Dag that a test is about to run. This never fails the test."""
     report = Report()
     try:

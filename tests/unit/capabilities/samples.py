@@ -9,7 +9,7 @@ from typing import Any
 
 import yaml
 
-from airflow_handoff.capabilities.checks import Finding, ManifestContext
+from airflow_handoff.capabilities.checks import ManifestContext, ManifestFinding
 from airflow_handoff.capabilities.checks.finding import Rule
 from airflow_handoff.capabilities.claims import Claims, build_claims
 from airflow_handoff.capabilities.dimensions import load_known_dimensions, load_known_schemas
@@ -59,7 +59,7 @@ def subject(data: Any, **known: Any) -> ManifestContext:
     return ManifestContext(document, load_known_dimensions(), load_known_schemas(), **known)
 
 
-def found(rule: Rule, data: Any, **known: Any) -> list[Finding]:
+def found(rule: Rule, data: Any, **known: Any) -> list[ManifestFinding]:
     """Return what one rule finds."""
     return list(rule(subject(data, **known)))
 

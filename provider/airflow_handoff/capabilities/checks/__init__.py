@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from airflow_handoff.capabilities.checks.finding import Finding, ManifestContext
+from airflow_handoff.capabilities.checks.finding import ManifestContext, ManifestFinding
 from airflow_handoff.capabilities.checks.proof import PROOF_RULES
 from airflow_handoff.capabilities.checks.schema import SCHEMA_RULES
 from airflow_handoff.capabilities.checks.shape import SHAPE_RULES
@@ -11,7 +11,9 @@ from airflow_handoff.capabilities.checks.tiers import TIER_RULES
 RULES = (*SHAPE_RULES, *TIER_RULES, *SCHEMA_RULES)
 
 
-def check_manifest(subject: ManifestContext, *, require_evidence: bool = False) -> tuple[Finding, ...]:
+def check_manifest(
+    subject: ManifestContext, *, require_evidence: bool = False
+) -> tuple[ManifestFinding, ...]:
     """
     Run every rule and return the findings in file order.
 
@@ -19,10 +21,10 @@ def check_manifest(subject: ManifestContext, *, require_evidence: bool = False) 
     :param require_evidence: Also require passing evidence for each claim, for this SDK version and schema.
     """
     rules = (*RULES, *PROOF_RULES) if require_evidence else RULES
-    findings: set[Finding] = set()
+    findings: set[ManifestFinding] = set()
     for run_rule in rules:
         findings.update(run_rule(subject))
     return tuple(sorted(findings))
 
 
-__all__ = ["RULES", "Finding", "ManifestContext", "check_manifest"]
+__all__ = ["RULES", "ManifestContext", "ManifestFinding", "check_manifest"]

@@ -19,7 +19,7 @@ SECTIONS = ("states", "capabilities")
 
 
 @dataclass(frozen=True, order=True)
-class Finding:
+class ManifestFinding:
     """
     An error or a warning in a capability manifest.
 
@@ -111,12 +111,14 @@ class ManifestContext:
 
     def build_finding(
         self, rule: str, keys: tuple[str, ...], message: str, fix: str, *, warning: bool = False
-    ) -> Finding:
+    ) -> ManifestFinding:
         """Create a finding on the line of the key with the path ``keys``."""
-        return Finding(self.document.path, self.document.find_line(*keys), rule, message, fix, warning)
+        return ManifestFinding(
+            self.document.path, self.document.find_line(*keys), rule, message, fix, warning
+        )
 
 
-Rule = Callable[[ManifestContext], Iterator[Finding]]
+Rule = Callable[[ManifestContext], Iterator[ManifestFinding]]
 
 
 def find_nearest_name(name: str, known_names: tuple[str, ...]) -> str | None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from airflow_handoff.capabilities.checks.finding import Finding, ManifestContext, Rule
+from airflow_handoff.capabilities.checks.finding import ManifestContext, ManifestFinding, Rule
 from airflow_handoff.capabilities.claims import find_current_version
 from airflow_handoff.capabilities.evidence import Proof
 from airflow_handoff.capabilities.versions import is_older
@@ -14,7 +14,7 @@ _RECORD_EVIDENCE_ADVICE = (
 )
 
 
-def find_claims_without_evidence(subject: ManifestContext) -> Iterator[Finding]:
+def find_claims_without_evidence(subject: ManifestContext) -> Iterator[ManifestFinding]:
     """Report claimed dimensions that no case has tested."""
     for section, name in _iter_claimed_dimensions(subject):
         if not _get_proof(subject, name).passed and not _get_proof(subject, name).failed:
@@ -26,7 +26,7 @@ def find_claims_without_evidence(subject: ManifestContext) -> Iterator[Finding]:
             )
 
 
-def find_failing_claims(subject: ManifestContext) -> Iterator[Finding]:
+def find_failing_claims(subject: ManifestContext) -> Iterator[ManifestFinding]:
     """Report claimed dimensions with failing cases."""
     for section, name in _iter_claimed_dimensions(subject):
         failed_cases = _get_proof(subject, name).failed
@@ -39,7 +39,7 @@ def find_failing_claims(subject: ManifestContext) -> Iterator[Finding]:
             )
 
 
-def find_stale_claims(subject: ManifestContext) -> Iterator[Finding]:
+def find_stale_claims(subject: ManifestContext) -> Iterator[ManifestFinding]:
     """Report dimensions that pass all their cases but are not claimed."""
     for name, dimension in subject.dimensions.by_name.items():
         if dimension.opt_in and subject.is_supported(name) is None:
@@ -54,7 +54,7 @@ def find_stale_claims(subject: ManifestContext) -> Iterator[Finding]:
             )
 
 
-def find_outdated_evidence(subject: ManifestContext) -> Iterator[Finding]:
+def find_outdated_evidence(subject: ManifestContext) -> Iterator[ManifestFinding]:
     """Report evidence that was recorded for a different SDK, release or schema."""
     evidence = subject.evidence
     if evidence is None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from airflow_handoff.capabilities.checks.finding import Finding, ManifestContext, Rule
+from airflow_handoff.capabilities.checks.finding import ManifestContext, ManifestFinding, Rule
 from airflow_handoff.capabilities.locate import BuildValue, LocatorError, locate_schema_version
 from airflow_handoff.capabilities.patterns import AIRFLOW_VERSION_PATTERN, SCHEMA_VERSION_PATTERN
 from airflow_handoff.capabilities.versions import parse_release
@@ -14,7 +14,7 @@ _SCHEMA_KEY = "supervisor_schema_version"
 _OLDEST_SCHEMA_KEY = "oldest_schema_version"
 
 
-def check_airflow_accepts_schema(subject: ManifestContext) -> Iterator[Finding]:
+def check_airflow_accepts_schema(subject: ManifestContext) -> Iterator[ManifestFinding]:
     """
     Report a schema that the minimum Airflow version does not accept.
 
@@ -50,29 +50,32 @@ def check_airflow_accepts_schema(subject: ManifestContext) -> Iterator[Finding]:
             warning=True,
         )
     elif schema not in accepted_schemas:
-        supporting_releases = [
-            candidate for candidate in sorted(subject.schemas) if schema in subject.schemas[candidate]
-        ]
         schema_list = ", ".join(accepted_schemas)
         message = f"Airflow {airflow} does not support schema {schema}; it accepts {schema_list}"
-        newest_schema = accepted_schemas[-1]
-        fix = f"Write `{key}: '{newest_schema}'`"
-        if supporting_releases:
-            first_release = ".".join(map(str, supporting_releases[0]))
-            fix += f", or `min_airflow_version: '{first_release}'`"
-        fix += "."
-        if key == _SCHEMA_KEY and supporting_releases:
-            fix += (
-                f" If the SDK supports both schemas, add `{_OLDEST_SCHEMA_KEY}: '{newest_schema}'` instead."
-            )
+        fix = _suggest_schema_fix(subject, key, schema, accepted_schemas[-1])
         yield subject.build_finding("schema-unknown-to-airflow", (key,), message, fix)
 
 
-def check_build_file_has_schema(subject: ManifestContext) -> Iterator[Finding]:
+def _suggest_schema_fix(subject: ManifestContext, key: str, schema: str, newest_schema: str) -> str:
+    """Suggest the newest schema that the minimum Airflow accepts, or an Airflow that accepts *schema*."""
+    supporting_releases = [
+        candidate for candidate in sorted(subject.schemas) if schema in subject.schemas[candidate]
+    ]
+    fix = f"Write `{key}: '{newest_schema}'`"
+    if supporting_releases:
+        first_release = ".".join(map(str, supporting_releases[0]))
+        fix += f", or `min_airflow_version: '{first_release}'`"
+    fix += "."
+    if key == _SCHEMA_KEY and supporting_releases:
+        fix += f" If the SDK supports both schemas, add `{_OLDEST_SCHEMA_KEY}: '{newest_schema}'` instead."
+    return fix
+
+
+def check_build_file_has_schema(subject: ManifestContext) -> Iterator[ManifestFinding]:
     """Report a configured build file in which the schema version cannot be found."""
     build_value = _locate_build_schema(subject)
     if isinstance(build_value, LocatorError):
-        yield Finding(
+        yield ManifestFinding(
             build_value.path,
             build_value.line or 1,
             "schema-not-located",
@@ -81,7 +84,7 @@ def check_build_file_has_schema(subject: ManifestContext) -> Iterator[Finding]:
         )
 
 
-def check_schema_matches_build_file(subject: ManifestContext) -> Iterator[Finding]:
+def check_schema_matches_build_file(subject: ManifestContext) -> Iterator[ManifestFinding]:
     """Report a schema version that differs from the one in the build file."""
     build_value = _locate_build_schema(subject)
     declared_schema = subject.get_string(_SCHEMA_KEY)

@@ -7,7 +7,12 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from airflow_handoff.capabilities.checks.finding import Finding, ManifestContext, Rule, find_nearest_name
+from airflow_handoff.capabilities.checks.finding import (
+    ManifestContext,
+    ManifestFinding,
+    Rule,
+    find_nearest_name,
+)
 from airflow_handoff.capabilities.manifest import Entry, Manifest
 from airflow_handoff.capabilities.patterns import (
     AIRFLOW_VERSION_PATTERN,
@@ -25,10 +30,10 @@ _FIELDS = {field.alias or name: field for name, field in Manifest.model_fields.i
 _BOOLEAN_ADVICE = "Write `supported: true` or `supported: false`"
 
 
-def find_repeated_keys(subject: ManifestContext) -> Iterator[Finding]:
+def find_repeated_keys(subject: ManifestContext) -> Iterator[ManifestFinding]:
     """Report duplicate keys, of which parsers use only the last."""
     for keys, line in subject.document.repeated_keys:
-        yield Finding(
+        yield ManifestFinding(
             subject.document.path,
             line,
             "repeated-key",
@@ -37,7 +42,7 @@ def find_repeated_keys(subject: ManifestContext) -> Iterator[Finding]:
         )
 
 
-def find_structure_errors(subject: ManifestContext) -> Iterator[Finding]:
+def find_structure_errors(subject: ManifestContext) -> Iterator[ManifestFinding]:
     """Report missing and unknown keys, wrong types and malformed versions."""
     try:
         Manifest.model_validate(subject.document.data)

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from airflow_handoff.capabilities.checks.finding import SECTIONS, Finding, ManifestContext, Rule
+from airflow_handoff.capabilities.checks.finding import SECTIONS, ManifestContext, ManifestFinding, Rule
 from airflow_handoff.capabilities.dimensions import load_known_dimensions
 
 
-def find_unknown_dimensions(subject: ManifestContext) -> Iterator[Finding]:
+def find_unknown_dimensions(subject: ManifestContext) -> Iterator[ManifestFinding]:
     """Report misspelled and misplaced dimensions, and warn about those that Airflow may have added."""
     for section in SECTIONS:
         for name in map(str, subject.get_section(section)):
@@ -27,7 +27,7 @@ def find_unknown_dimensions(subject: ManifestContext) -> Iterator[Finding]:
                 yield subject.build_finding("unknown-dimension", keys, message, fix, warning=True)
 
 
-def find_outdated_names(subject: ManifestContext) -> Iterator[Finding]:
+def find_outdated_names(subject: ManifestContext) -> Iterator[ManifestFinding]:
     """Warn about names from an earlier format than the rest of the manifest."""
     dimensions = load_known_dimensions().get_format(subject.dimensions.revision)
     for name, dimension in dimensions.by_any_name.items():
@@ -52,7 +52,7 @@ def _format_entry_example(name: str) -> str:
     return f"`{opening}: ...{closing}`"
 
 
-def find_since_on_unsupported(subject: ManifestContext) -> Iterator[Finding]:
+def find_since_on_unsupported(subject: ManifestContext) -> Iterator[ManifestFinding]:
     """Report ``since`` on an unsupported dimension."""
     for section, name, fields in subject.iter_entries():
         if fields.get("supported") is False and fields.get("since") is not None:
@@ -64,7 +64,7 @@ def find_since_on_unsupported(subject: ManifestContext) -> Iterator[Finding]:
             )
 
 
-def find_gate_contradictions(subject: ManifestContext) -> Iterator[Finding]:
+def find_gate_contradictions(subject: ManifestContext) -> Iterator[ManifestFinding]:
     """Report native Dag features that are claimed without support for native Dags."""
     gate = subject.dimensions.gate
     if subject.is_supported(gate.name):
@@ -79,7 +79,7 @@ def find_gate_contradictions(subject: ManifestContext) -> Iterator[Finding]:
             )
 
 
-def find_unacknowledged_musts(subject: ManifestContext) -> Iterator[Finding]:
+def find_unacknowledged_musts(subject: ManifestContext) -> Iterator[ManifestFinding]:
     """
     Report MUST dimensions that are neither supported nor listed in ``unmet``.
 
@@ -98,7 +98,7 @@ def find_unacknowledged_musts(subject: ManifestContext) -> Iterator[Finding]:
             )
 
 
-def find_stale_unmet_entries(subject: ManifestContext) -> Iterator[Finding]:
+def find_stale_unmet_entries(subject: ManifestContext) -> Iterator[ManifestFinding]:
     """Report entries in ``unmet`` that no longer apply."""
     for name in subject.unmet:
         if name not in list_unmet_musts(subject):

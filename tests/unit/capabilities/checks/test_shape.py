@@ -8,12 +8,12 @@ from hypothesis import strategies as st
 from pydantic import ValidationError
 from tests.unit.capabilities.samples import changed, found, line_of, sound, subject
 
-from airflow_handoff.capabilities.checks import Finding
+from airflow_handoff.capabilities.checks import ManifestFinding
 from airflow_handoff.capabilities.checks.shape import SHAPE_RULES, find_repeated_keys, find_structure_errors
 from airflow_handoff.capabilities.manifest import Manifest
 
 
-def findings(rule: str, data: object) -> list[Finding]:
+def findings(rule: str, data: object) -> list[ManifestFinding]:
     """Return the findings of one rule."""
     return [finding for finding in found(find_structure_errors, data) if finding.rule == rule]
 

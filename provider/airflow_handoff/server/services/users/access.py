@@ -18,7 +18,7 @@ from airflow_handoff.server.services.users.identity import SignedUser, resolve_a
 from airflow_handoff.server.services.users.respondents import (
     Delegations,
     find_link_denial,
-    may_answer,
+    matches_assignees,
     read_delegations,
     refresh_delegations_and_requester,
 )
@@ -113,7 +113,7 @@ class Viewer:
         """Return the user as these assignees refer to them, and whether the auth manager admits them."""
         key = tuple(assignees)
         if key not in self._assignment_cache:
-            self._assignment_cache[key] = to_respondent(self.user, key), may_answer(self.user, key)
+            self._assignment_cache[key] = to_respondent(self.user, key), matches_assignees(self.user, key)
         return self._assignment_cache[key]
 
     def assume_permission(self, dag_ids: Iterable[str]) -> None:

@@ -56,7 +56,7 @@ class Availability:
         permitted_at = _permitted_at.get(key)
         if permitted_at is not None and time.monotonic() - permitted_at < _PERMISSION_CACHE_SECONDS:
             return True
-        if not permissions.may_answer(self._find_account(user), dag_id):
+        if not permissions.has_answer_permission(self._find_account(user), dag_id):
             self._denied.add(key)
             return False
         _permitted_at.put(key, time.monotonic())

@@ -30,7 +30,10 @@ from airflow_handoff.server.services.answers.answer import (
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users import first_logins, identity
 from airflow_handoff.server.services.users.identity import to_respondent
-from airflow_handoff.server.services.users.permissions import may_answer, require_self_or_variable_editor
+from airflow_handoff.server.services.users.permissions import (
+    has_answer_permission,
+    require_self_or_variable_editor,
+)
 from airflow_handoff.server.services.users.respondents import (
     drop_delegations_of_deleted_accounts,
     find_unknown_users,
@@ -71,20 +74,16 @@ def create_delegation(
     approver = to_respondent(user)
     delegator, delegator_id = _resolve_delegator(user, delegator)
     receiver = identity.normalize_username(receiver)
-    until = _assume_utc(until)
-    start = max(_assume_utc(start or now), now)
-    if until <= start:
-        expected = "in the future" if start == now else "after start"
-        raise ApiError(400, f"until must be {expected}, got {until.isoformat()}.")
+    start, until = _resolve_period(start, until, now)
     receiving_user = Respondent.from_value(receiver)
     if find_unknown_users([receiving_user]):
         raise ApiError(400, f"Unknown user {receiver}. Check the username.")
     if receiver in (delegator, delegator_id):
         raise ApiError(400, f"{receiver} cannot delegate to themselves. Choose another user.")
     delegator_account = user if delegator_id else identity.find_account(Respondent.from_value(delegator))
-    if not may_answer(delegator_account, dag_id=None):
+    if not has_answer_permission(delegator_account, dag_id=None):
         raise ApiError(403, f"{delegator} may not answer requests, and so cannot delegate.")
-    if not may_answer(identity.find_account(receiving_user), dag_id=None):
+    if not has_answer_permission(identity.find_account(receiving_user), dag_id=None):
         raise ApiError(400, f"{receiver} may not answer requests. Choose another user.")
     email = accounts.get_trusted_email(delegator_account) or None
     first_logins.record_accounts([delegator, receiver])
@@ -98,29 +97,44 @@ def create_delegation(
         by=approver.name,
         at=now,
     )
-
-    def add_delegation(delegations: list[DelegationGrant]) -> list[DelegationGrant]:
-        retained = [
-            grant
-            for grant in delegations
-            if (grant.delegator, grant.receiver) != (delegator, receiver)
-            or grant.until <= start
-            or (grant.start or now) >= until
-        ]
-        if len(retained) >= delegation.MAX_DELEGATIONS:
-            raise ApiError(409, f"The limit of {len(retained)} delegations is reached. End one first.")
-        if sum(grant.delegator == delegator for grant in retained) >= delegation.MAX_PER_USER:
-            raise ApiError(
-                409, f"{delegator} already has {delegation.MAX_PER_USER} delegates. End a delegation first."
-            )
-        return [*retained, new_delegation]
-
     omitted_fields = None if new_delegation.start else {"start"}
     fields = new_delegation.model_dump(mode="json", by_alias=True, exclude=omitted_fields)
-    updated_records = _update_delegations(approver, add_delegation, entries.Delegation.model_validate(fields))
+    updated_records = _update_delegations(
+        approver,
+        lambda grants: _add_grant(grants, new_delegation, now),
+        entries.Delegation.model_validate(fields),
+    )
     if new_delegation.start is None:
         _notify_delegate(new_delegation, updated_records)
     return new_delegation, len(updated_records)
+
+
+def _resolve_period(start: datetime | None, until: datetime, now: datetime) -> tuple[datetime, datetime]:
+    """Return the start and the end of a new delegation, which cannot start in the past."""
+    until = _assume_utc(until)
+    start = max(_assume_utc(start or now), now)
+    if until <= start:
+        expected = "in the future" if start == now else "after start"
+        raise ApiError(400, f"until must be {expected}, got {until.isoformat()}.")
+    return start, until
+
+
+def _add_grant(grants: list[DelegationGrant], new: DelegationGrant, now: datetime) -> list[DelegationGrant]:
+    """Return *grants* with *new* instead of those that it replaces, unless that exceeds a limit."""
+    retained = [grant for grant in grants if not _replaces_grant(new, grant, now)]
+    if len(retained) >= delegation.MAX_DELEGATIONS:
+        raise ApiError(409, f"The limit of {len(retained)} delegations is reached. End one first.")
+    if sum(grant.delegator == new.delegator for grant in retained) >= delegation.MAX_PER_USER:
+        raise ApiError(
+            409, f"{new.delegator} already has {delegation.MAX_PER_USER} delegates. End a delegation first."
+        )
+    return [*retained, new]
+
+
+def _replaces_grant(new: DelegationGrant, old: DelegationGrant, now: datetime) -> bool:
+    """Return whether two delegations are between the same users and overlap."""
+    has_same_users = (old.delegator, old.receiver) == (new.delegator, new.receiver)
+    return has_same_users and old.until > (new.start or now) and (old.start or now) < new.until
 
 
 def _assume_utc(timestamp: datetime) -> datetime:
@@ -205,7 +219,7 @@ def notify_assignees(state: RequestState, ti_id: str, note: str) -> bool:
 
 def may_delegate(user: BaseUser) -> bool:
     """Return whether *user* may answer the requests of any Dag, and so has something to delegate."""
-    return may_answer(user, dag_id=None)
+    return has_answer_permission(user, dag_id=None)
 
 
 def _resolve_delegator(user: BaseUser, delegator: str | None) -> tuple[str, str | None]:

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
 
 
-def may_answer(account: BaseUser | None, dag_id: str | None) -> bool:
+def has_answer_permission(account: BaseUser | None, dag_id: str | None) -> bool:
     """Return whether an account may answer requests of a Dag (or any Dag). True if it is unknown."""
     if account is None:
         return True

@@ -19,7 +19,7 @@ from airflow_handoff.server.services.users import identity
 from airflow_handoff.server.services.users.access import Viewer
 from airflow_handoff.server.services.users.delegations import notify_assignees
 from airflow_handoff.server.services.users.identity import to_respondent
-from airflow_handoff.server.services.users.permissions import may_answer
+from airflow_handoff.server.services.users.permissions import has_answer_permission
 from airflow_handoff.server.services.users.respondents import (
     find_unknown_users,
     refresh_delegations_and_requester,
@@ -124,6 +124,6 @@ def _find_reassignment_problem(state: RequestState, dag_id: str, user: Responden
         return f"Unknown user {user.name}. Check the username."
     if state.policy and (reason := state.policy.excludes(user)):
         return reason
-    if not may_answer(identity.find_account(user), dag_id):
+    if not has_answer_permission(identity.find_account(user), dag_id):
         return f"{user.name} may not answer requests of the Dag {dag_id}. Choose another user."
     return None

@@ -69,7 +69,7 @@ def _was_sent_to_earlier_account(account: BaseUser, claim: LinkClaim) -> bool:
     return bool(first_logins.record_accounts_and_find_stale_references([(name, claim.created_at)]))
 
 
-def may_answer(user: BaseUser | SignedUser, assignees: Iterable[Respondent]) -> bool:
+def matches_assignees(user: BaseUser | SignedUser, assignees: Iterable[Respondent]) -> bool:
     """Ask the auth manager whether *user* may answer a request assigned to *assignees*.
 
     This does not check the permission on the Dag; see :func:`airflow_handoff._airflow.apiserver.may_access`.

@@ -11,7 +11,7 @@ from airflow_handoff.hitl.approvers import was_admitted
 from airflow_handoff.hitl.policy import Excluded, Rules
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.server.services.users.respondents import may_answer
+from airflow_handoff.server.services.users.respondents import matches_assignees
 
 pytestmark = pytest.mark.asyncio
 
@@ -100,7 +100,7 @@ class User:
 async def test_auth_manager_receives_native_user_id(api, person, found):
     """This applies whether the user was assigned by ID or by name."""
     people = [Respondent.from_value(person)]
-    assert may_answer(User(), people) is found
+    assert matches_assignees(User(), people) is found
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
