@@ -38,3 +38,9 @@ def abbreviate_names(names: Sequence[str], limit: int) -> str:
 def shorten_text(text: str, limit: int = 300) -> str:
     """Truncate untrusted text that is stored with the request."""
     return text if len(text) <= limit else f"{text[:limit]}..."
+
+
+def format_actor(name: str | None, on_behalf_of: str | None) -> str:
+    """Return text such as ``carl for ada``. An unknown user is called ``somebody``."""
+    name = name or "somebody"
+    return f"{name} for {on_behalf_of}" if on_behalf_of else name

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from datetime import datetime
 from itertools import chain
 
 from pydantic import BaseModel, ConfigDict, Field
 
+from airflow_handoff._text import format_actor
 from airflow_handoff.hitl.approvers import (
     compute_escalation_level,
     join_with_and,
@@ -78,7 +79,7 @@ def compute_progress(state: RequestState, now: datetime | None = None) -> VotePr
 def describe_cast_votes(state: RequestState) -> str:
     """List the votes with their corrections: ``ada approved, bob rejected``."""
     return ", ".join(
-        f"{_format_voter(vote)} {vote.verb}{_describe_changes(state, _include_own_corrections(state, vote))}"
+        f"{name_voter(vote)} {vote.verb}{_describe_changes(state, _include_own_corrections(state, vote))}"
         for vote in state.votes
     )
 
@@ -131,7 +132,7 @@ def describe_vote_to_voter(state: RequestState, user: Respondent) -> str | None:
     vote = state.find_vote(user)
     if vote is None or state.policy is None:
         return None
-    action = f"{_format_voter(vote)} {vote.verb}"
+    action = f"{name_voter(vote)} {vote.verb}"
     if vote.respondent and vote.respondent.is_same_as(user):
         action = f"you {vote.verb}"
         if vote.on_behalf_of:
@@ -200,9 +201,11 @@ def _include_own_corrections(state: RequestState, vote: Vote) -> Vote:
     )
 
 
-def _format_voter(vote: Vote) -> str:
-    name = vote.respondent.name if vote.respondent else "somebody"
-    return f"{name} for {vote.on_behalf_of.name}" if vote.on_behalf_of else name
+def name_voter(vote: Vote, format_name: Callable[[str], str] = str) -> str:
+    """Name the user who voted, and the delegator if they voted as a delegate."""
+    name = format_name(vote.respondent.name) if vote.respondent else None
+    delegator = format_name(vote.on_behalf_of.name) if vote.on_behalf_of else None
+    return format_actor(name, delegator)
 
 
 def _describe_changes(state: RequestState, vote: Vote) -> str:

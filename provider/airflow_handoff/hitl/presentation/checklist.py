@@ -9,7 +9,7 @@ from airflow_handoff._text import capitalize_first
 from airflow_handoff.hitl.approvers import join_with_and, list_users_at_level
 from airflow_handoff.hitl.policy import GroupRule, Rules, fill_slots, needed_approvals, unfilled
 from airflow_handoff.hitl.question import Respondent, Vote
-from airflow_handoff.hitl.votes import count_filled_slots
+from airflow_handoff.hitl.votes import count_filled_slots, name_voter
 
 #: Returns what a channel calls the user with this name, such as a full name or ``you``.
 NameFormatter = Callable[[str], str]
@@ -286,12 +286,6 @@ def describe_votes(votes: Sequence[Vote], format_name: NameFormatter = str) -> s
     """Return a sentence for votes that agree, such as ``bob and carl for ada approved.``"""
     names = join_with_and([name_voter(vote, format_name) for vote in votes])
     return capitalize_you(f"{names} {votes[0].verb}.")
-
-
-def name_voter(vote: Vote, format_name: NameFormatter = str) -> str:
-    """Name a user who may have answered as a delegate."""
-    name = format_name(vote.respondent.name) if vote.respondent else "somebody"
-    return f"{name} for {format_name(vote.on_behalf_of.name)}" if vote.on_behalf_of else name
 
 
 def capitalize_you(sentence: str) -> str:

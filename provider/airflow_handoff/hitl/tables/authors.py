@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, S
 from dataclasses import replace
 from typing import Any
 
+from airflow_handoff._text import format_actor
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import CANONICAL, Formats, display
 from airflow_handoff.hitl.fields.base import dump_sorted_json
@@ -164,5 +165,4 @@ def _describe_row_corrections(vote: Vote) -> list[str]:
 
 
 def _format_author(change: Correction) -> str:
-    name = change.by or "somebody"
-    return f"{name} for {change.on_behalf_of}" if change.on_behalf_of else name
+    return format_actor(change.by, change.on_behalf_of)
