@@ -211,7 +211,7 @@ TESTS = {
     "unmatched-needs-one-item": ("if not (parent.is_mapped and node.is_mapped):", "if True:", _TABLES),
     "later-step-needs-one-item": ("not in node.producers and any(related)", "is None", _TABLES),
     "unasked-item-is-a-veto": (
-        "instance_denials.append(_get_denial(upstream_denials, index))",
+        "instance_denials.append(get_denial(upstream_denials, index))",
         "instance_denials.append(denials[index])",
         _TABLES,
     ),
@@ -233,7 +233,7 @@ TESTS = {
         _TABLES,
     ),
     "index-0-left-to-empty-operator": (
-        "target.inherits_from_empty_operator or",
+        "task.inherits_from_empty_operator or",
         "False or",
         (*_STARTS, "empty_operator"),
     ),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow import metrics, plugin_calls
 from airflow_handoff._request import outcomes, telemetry
@@ -14,6 +14,24 @@ from airflow_handoff.hitl.state import RequestState
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
+
+    from airflow_handoff.compat.structure import RuntimeTaskInstanceProtocol
+
+#: The fields of an outcome that are also stored in the database if there is a custom XCom backend.
+_SUMMARY_FIELDS = (
+    "approval_key",
+    "outcome",
+    "code",
+    "subject",
+    "timedout",
+    "voters",
+    "result",
+    "attachments",
+    "explanation",
+    "reminded_at",
+    "asked_at",
+    "escalated_at",
+)
 
 
 def record_outcome(
@@ -39,13 +57,7 @@ def record_outcome(
     record["voters"] = outcomes.list_voters(state, answer)
     if explanation:
         record["explanation"] = explanation
-    # The audit log needs the result if it may differ from the one that the API server has seen, if any.
-    is_decided_by_rule = outcome.endswith("_by_rule")
-    if state.result is not None and (state.result.edited or state.table or is_decided_by_rule):
-        omitted_fields = None if state.table else {"table"}
-        record["result"] = state.result.model_dump(mode="json", exclude=omitted_fields)
-    if state.attachments:
-        record["attachments"] = [file.model_dump() for file in state.attachments]
+    record.update(_describe_result_and_files(state, outcome))
     if comms.get_map_index(ti) >= 0:
         from airflow_handoff._request import skipping
 
@@ -56,30 +68,31 @@ def record_outcome(
         )
     ti.xcom_push(key=keys.XCom.OUTCOME, value=record)
     if comms.has_custom_xcom_backend():
-        names = (
-            "approval_key",
-            "outcome",
-            "code",
-            "subject",
-            "timedout",
-            "voters",
-            "result",
-            "attachments",
-            "explanation",
-            "reminded_at",
-            "asked_at",
-            "escalated_at",
-        )
-        summary = {name: record[name] for name in names if name in record}
+        summary = {name: record[name] for name in _SUMMARY_FIELDS if name in record}
         comms.push_to_database(ti, keys.XCom.OUTCOME_SUMMARY, summary)
     if request_args.note_on_run:
-        from airflow_handoff.hitl.presentation import text
-
-        outcome_text = outcomes.describe_outcome(state, outcome, answer, timedout=timedout)
-        index = comms.get_map_index(ti)
-        label = state.approval_key if index < 0 else f"{state.approval_key} {index}"
-        note = " ".join(f"{label}: {outcome_text}".split())
-        plugin_calls.add_run_note(ti, text.escape_markdown(note))
+        _add_outcome_note(ti, state, outcomes.describe_outcome(state, outcome, answer, timedout=timedout))
     metrics.increment_counter(telemetry.FINISHED_METRIC, {"kind": state.kind, "outcome": outcome})
     if state.events:
         telemetry.emit_request_span(context, state, outcome, answer, timedout=timedout, error=code)
+
+
+def _describe_result_and_files(state: RequestState, outcome: str) -> dict[str, Any]:
+    fields: dict[str, Any] = {}
+    # The audit log needs the result if it may differ from the one that the API server has seen, if any.
+    is_decided_by_rule = outcome.endswith("_by_rule")
+    if state.result is not None and (state.result.edited or state.table or is_decided_by_rule):
+        omitted_fields = None if state.table else {"table"}
+        fields["result"] = state.result.model_dump(mode="json", exclude=omitted_fields)
+    if state.attachments:
+        fields["attachments"] = [file.model_dump() for file in state.attachments]
+    return fields
+
+
+def _add_outcome_note(ti: RuntimeTaskInstanceProtocol, state: RequestState, outcome_text: str) -> None:
+    from airflow_handoff.hitl.presentation import text
+
+    index = comms.get_map_index(ti)
+    label = state.approval_key if index < 0 else f"{state.approval_key} {index}"
+    note = " ".join(f"{label}: {outcome_text}".split())
+    plugin_calls.add_run_note(ti, text.escape_markdown(note))

@@ -9,7 +9,7 @@ import functools
 import logging
 import time
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Literal
 
@@ -62,41 +62,63 @@ class SkipPlan:
 
 def plan_skips(task: Operator, targets: Sequence[Operator], ti: RuntimeTaskInstanceProtocol) -> SkipPlan:
     """Group *targets* by their relation to *task*."""
+    has_same_indexes = _build_index_test(task, ti)
+    decider = build_task_mapping(task)
+    own_index, index_wise, shared, unmatched = [], [], [], []
+    expanded, start_checked = set(), set()
+    for name, target in {target.task_id: target for target in targets}.items():
+        mapping = build_task_mapping(target)
+        if mapping.axes:
+            expanded.add(name)
+        if not (decider.axes and mapping.axes):
+            shared.append(name)
+        elif mapping.has_same_groups(decider):
+            own_index.append(name)
+        elif has_same_indexes(target, mapping):
+            index_wise.append(name)
+            # A task over literal lists is expanded with the run, so the scheduler can skip its index 0.
+            if mapping.producers and _reaches_start_check(target):
+                start_checked.add(name)
+        else:
+            unmatched.append(name)
+    return SkipPlan(
+        own_index=tuple(own_index),
+        index_wise=tuple(index_wise),
+        shared=tuple(shared),
+        unmatched=tuple(unmatched),
+        expanded=frozenset(expanded),
+        start_checked=frozenset(start_checked),
+    )
+
+
+def _build_index_test(
+    task: Operator, ti: RuntimeTaskInstanceProtocol
+) -> Callable[[Operator, indexes.TaskMapping], bool]:
+    """Return a function that tells whether a task outside the group of *task* has the same indexes."""
     matcher = build_index_matcher(task)
-    mappings = {target.task_id: build_task_mapping(target) for target in targets}
-    decider = matcher.decider
     upstream = task.get_flat_relative_ids(upstream=True)
     count_task_instances = functools.cache(lambda name: count_instances(ti, [name]))
-    # The scheduler finishes an EmptyOperator itself, and a trigger starts before the check.
-    start_checked = {
-        target.task_id
-        for target in targets
-        if not (target.inherits_from_empty_operator or getattr(target, "start_from_trigger", False))
-    }
 
-    def has_same_indexes(target: indexes.TaskMapping) -> bool:
-        names = matcher.find_tasks_to_count(target)
-        if names is None or (decider.groups and not HAS_GROUP_SKIP_BY_INDEX):
+    def has_same_indexes(target: Operator, mapping: indexes.TaskMapping) -> bool:
+        names = matcher.find_tasks_to_count(mapping)
+        if names is None or (matcher.decider.groups and not HAS_GROUP_SKIP_BY_INDEX):
             return False
         # Only the start check can count the tasks that may not have finished yet.
-        needs_start_check = bool((names - upstream) & target.producers)
-        if needs_start_check and target.task_id not in start_checked:
-            return False
-        if needs_start_check and not plugin_calls.is_start_check_enabled(ti):
+        needs_start_check = bool((names - upstream) & mapping.producers)
+        if needs_start_check and not (
+            _reaches_start_check(target) and plugin_calls.is_start_check_enabled(ti)
+        ):
             return False
         return all(
             count_task_instances(name) == count_task_instances(task.task_id) for name in names & upstream
         )
 
-    mapped = {name: mapping for name, mapping in mappings.items() if mapping.axes}
-    shared = tuple(name for name in mappings if not decider.axes or name not in mapped)
-    own_index = tuple(name for name, mapping in mapped.items() if mapping.has_same_groups(decider))
-    outside_group = [name for name in mapped if name not in (*shared, *own_index)]
-    index_wise = tuple(name for name in outside_group if has_same_indexes(mapped[name]))
-    unmatched = tuple(name for name in outside_group if name not in index_wise)
-    # A task over literal lists is expanded when the run is created, so the scheduler can skip its index 0.
-    start_checked &= {name for name in index_wise if mapped[name].producers}
-    return SkipPlan(own_index, index_wise, shared, unmatched, frozenset(mapped), frozenset(start_checked))
+    return has_same_indexes
+
+
+def _reaches_start_check(task: Operator) -> bool:
+    # The scheduler finishes an EmptyOperator itself, and a trigger starts before the check.
+    return not (task.inherits_from_empty_operator or getattr(task, "start_from_trigger", False))
 
 
 def record_tasks_with_same_indexes(context: Context, *, has_failed_with_result: bool = False) -> None:

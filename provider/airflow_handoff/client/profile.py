@@ -154,6 +154,19 @@ def resolve_connection(
     if url and token:
         return Connection(url.rstrip("/"), token)
     path = get_profiles_path(environ)
+    entry = _read_profile_for_url(path, profile_name, url)
+    source = None if token else (path, profile_name or "default")
+    url = url or entry.get("url")
+    token = token or entry.get("token")
+    if not url:
+        raise InvalidUse(f"No server configured. Pass --url, set {URL_VARIABLE}, or run `handoff login`.")
+    if not token:
+        raise InvalidUse(f"No token for {url}. Pass --token, set {TOKEN_VARIABLE}, or run `handoff login`.")
+    return Connection(url.rstrip("/"), token, source=source)
+
+
+def _read_profile_for_url(path: Path, profile_name: str | None, url: str | None) -> dict[str, str]:
+    """Return the named or default profile. It is empty if *url* is that of another server."""
     profiles = read_profiles(path)
     if profile_name and profile_name not in profiles:
         available = ", ".join(sorted(map(str, profiles))) or "none"
@@ -163,15 +176,8 @@ def resolve_connection(
     entry = profiles.get(profile_name or "default", {})
     # Never send a stored token to a different server.
     if url and entry.get("url", "").rstrip("/") != url.rstrip("/"):
-        entry = {}
-    source = None if token else (path, profile_name or "default")
-    url = url or entry.get("url")
-    token = token or entry.get("token")
-    if not url:
-        raise InvalidUse(f"No server configured. Pass --url, set {URL_VARIABLE}, or run `handoff login`.")
-    if not token:
-        raise InvalidUse(f"No token for {url}. Pass --token, set {TOKEN_VARIABLE}, or run `handoff login`.")
-    return Connection(url.rstrip("/"), token, source=source)
+        return {}
+    return entry
 
 
 def resolve_login_target(

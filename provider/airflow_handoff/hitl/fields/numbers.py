@@ -193,18 +193,9 @@ class Number(FieldType):
             return
         integer_part, mark, digits = match.groups()
         notation = _load_notation(formats.locale)
-        max_places = self.max_places
-        # The input is clear if the field cannot have three decimal places, or if it shows them.
-        # It is also clear in an amount with cents, or if the current value is shown with this separator.
-        places = count_decimal_places(self.sample) if max_places is None else 0
-        has_cents = places == 2 and isinstance(self, DecimalNumber)
-        shows_separator = has_cents or (places in (1, 2) and abs(to_decimal(self.sample)) >= 1000)
-        is_thousands = mark == notation.separator and (
-            shows_separator or (max_places is not None and max_places < 3)
-        )
-        is_fraction = mark == notation.point and (max_places or self.shown_places) == 3
-        if is_thousands or is_fraction:
+        if self._is_clear_mark(mark, notation):
             return
+        max_places = self.max_places
         # Two or four decimal places cannot be mistaken for thousands.
         fraction = digits.removesuffix("0") if digits.endswith("0") else f"{digits}0"
         if max_places is None or (max_places > 0 and len(fraction.rstrip("0")) <= max_places):
@@ -215,6 +206,20 @@ class Number(FieldType):
         else:
             alternative = "round it"
         raise InvalidInput(f"{text} is ambiguous. Enter {integer_part}{digits} or {alternative}")
+
+    def _is_clear_mark(self, mark: str, notation: _Notation) -> bool:
+        """Return whether the field shows what a mark before three digits means."""
+        max_places = self.max_places
+        # The input is clear if the field cannot have three decimal places, or if it shows them.
+        # It is also clear in an amount with cents, or if the current value is shown with this separator.
+        places = count_decimal_places(self.sample) if max_places is None else 0
+        has_cents = places == 2 and isinstance(self, DecimalNumber)
+        shows_separator = has_cents or (places in (1, 2) and abs(to_decimal(self.sample)) >= 1000)
+        is_thousands = mark == notation.separator and (
+            shows_separator or (max_places is not None and max_places < 3)
+        )
+        is_fraction = mark == notation.point and (max_places or self.shown_places) == 3
+        return is_thousands or is_fraction
 
 
 class Integer(Number):

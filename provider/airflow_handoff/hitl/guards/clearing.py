@@ -148,9 +148,7 @@ def _find_outdated_instances(
     is_open = any(instance.state not in _INACTIVE_STATES for instance in requests)
     if is_open:
         yield decider.task_id, requests
-    never_asked = bool(requests) and all(
-        instance.state == "skipped" and not instance.option_count for instance in requests
-    )
+    never_asked = _was_skipped_before_asking(requests)
     if never_asked and _needs_new_choice(graph, rerun, decider, between, by_task):
         # The request could not open after a new choice if it, or a task before it, stayed skipped.
         yield decider.task_id, requests
@@ -160,9 +158,19 @@ def _find_outdated_instances(
         # The branch that skipped a request keeps skipping it until the branch runs again.
         if never_asked and can_skip_tasks(node):
             continue
-        # A request that opens later, or again, would quote the old results of these tasks.
-        started = [instance for instance in instances if is_open or instance.started_at is not None]
-        yield node.task_id, [instance for instance in started if instance.state not in _STATES_WITHOUT_RESULT]
+        yield node.task_id, _filter_quotable_instances(instances, include_unstarted=is_open)
+
+
+def _was_skipped_before_asking(requests: list[Instance]) -> bool:
+    return bool(requests) and all(
+        instance.state == "skipped" and not instance.option_count for instance in requests
+    )
+
+
+def _filter_quotable_instances(instances: list[Instance], *, include_unstarted: bool) -> list[Instance]:
+    """Return the instances whose old results a request would quote if it opened later, or again."""
+    started = [instance for instance in instances if include_unstarted or instance.started_at is not None]
+    return [instance for instance in started if instance.state not in _STATES_WITHOUT_RESULT]
 
 
 def _needs_new_choice(

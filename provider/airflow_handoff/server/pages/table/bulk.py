@@ -141,39 +141,43 @@ class BulkEditor:
             label = review.labels[column] if column else "This column"
             raise BulkActionError(f"{label} cannot be changed.")
         label = review.labels[column]
-        kind = review.columns[column]
-        control = create_value_control(review, column, self.formats, form_data)
-        if control.blank and not kind.nullable:
-            raise BulkActionError(f"{label}: Enter a value.")
-        texts = control.texts[-1:]
-        if kind.control == "boolean" and control.texts == ["false"]:
-            texts = []  # The cell's checkbox is not checked.
+        texts = self._read_cell_texts(column, form_data)
         editable_keys = [key for key in keys if is_editable(review, key, column)]
         if not editable_keys:
             raise BulkActionError(f"{label} cannot be changed in these rows.")
         parse_cell = self._build_cell_parser(column, texts)
-
-        def measure_growth(key: str) -> int:
-            old_changes = self.patch.changes.get(key, {})
-            new_changes = {name: value for name, value in old_changes.items() if name != column}
-            if not kind.are_equal(review.proposed[key].get(column), parse_cell(key)):
-                new_changes[column] = parse_cell(key)
-            return _measure_entry_bytes(key, new_changes or None) - _measure_entry_bytes(
-                key, old_changes or None
-            )
-
-        self._check_size(editable_keys, measure_growth, "Narrow the filter")
+        self._check_size(
+            editable_keys, lambda key: self._measure_growth(key, column, parse_cell(key)), "Narrow the filter"
+        )
         changed_keys = [key for key in editable_keys if self._set_cell(key, column, texts, parse_cell(key))]
         value_text = review.format_cell(column, parse_cell(editable_keys[0]), self.formats)
         notice = f"Set {label} to {value_text} in {self._format_row_count(len(changed_keys))}."
-        if len(changed_keys) < len(editable_keys):
-            notice += (
-                f" {self._format_row_count(len(editable_keys) - len(changed_keys))} already had this value."
-            )
-        if len(editable_keys) < len(keys):
-            notice += f" {self._format_row_count(len(keys) - len(editable_keys))} cannot be changed."
+        if unchanged_count := len(editable_keys) - len(changed_keys):
+            notice += f" {self._format_row_count(unchanged_count)} already had this value."
+        if locked_count := len(keys) - len(editable_keys):
+            notice += f" {self._format_row_count(locked_count)} cannot be changed."
         undo_value = encode_undo_action(self.index, column, changed_keys) if changed_keys else ""
         return notice, undo_value
+
+    def _read_cell_texts(self, column: str, form_data: forms.FormData) -> list[str]:
+        """Return the new value of a column as the input of one of its cells would submit it."""
+        review = self.index.review
+        kind = review.columns[column]
+        control = create_value_control(review, column, self.formats, form_data)
+        if control.blank and not kind.nullable:
+            raise BulkActionError(f"{review.labels[column]}: Enter a value.")
+        if kind.control == "boolean" and control.texts == ["false"]:
+            return []  # The cell's checkbox is not checked.
+        return control.texts[-1:]
+
+    def _measure_growth(self, key: str, column: str, value: object) -> int:
+        """Return the number of bytes by which the answer grows if a cell gets this value."""
+        review = self.index.review
+        old_changes = self.patch.changes.get(key, {})
+        new_changes = {name: cell for name, cell in old_changes.items() if name != column}
+        if not review.columns[column].are_equal(review.proposed[key].get(column), value):
+            new_changes[column] = value
+        return _measure_entry_bytes(key, new_changes or None) - _measure_entry_bytes(key, old_changes or None)
 
     def _build_cell_parser(self, column: str, texts: list[str]) -> Callable[[str], Any]:
         """Return a function that reads *texts* as the cell of a row would, and raises if they are invalid."""
