@@ -1,4 +1,4 @@
-"""Let a cluster policy set an argument that Dag code cannot override."""
+"""Enforce the arguments that a cluster policy sets, so that Dag code cannot override them."""
 
 from __future__ import annotations
 

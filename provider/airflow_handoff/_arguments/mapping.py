@@ -95,7 +95,9 @@ def add_prerequisites(
     return inherited | dict(operator_args)
 
 
-def keep_default_args(operator_class: type, partial_kwargs: dict[str, Any], default_args: Any) -> None:
+def keep_default_args(
+    operator_class: type, partial_kwargs: dict[str, Any], default_args: Mapping[str, Any] | None
+) -> None:
     """Pass a task's own ``default_args`` to its instances. Airflow keeps only those of ``BaseOperator``."""
     names = list_argument_names(operator_class, include_subclasses=True)
     if kept := {name: value for name, value in (default_args or {}).items() if name in names}:

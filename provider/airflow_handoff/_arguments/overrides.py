@@ -19,7 +19,7 @@ from airflow_handoff.hitl.policy_fields import ApprovalPolicy, Group
 from airflow_handoff.hitl.question_parts import COMMENT, FormField
 
 if TYPE_CHECKING:
-    from airflow.sdk import Context
+    from airflow.sdk import DAG, Context
 
     from airflow_handoff.compat import structure
 
@@ -35,7 +35,7 @@ class Operator(Protocol):
     def serialized_params(self) -> Mapping[str, Any]:
         """The form as Airflow stores it."""
 
-    def get_dag(self) -> Any:
+    def get_dag(self) -> DAG | None:
         """Return the task's Dag."""
 
 

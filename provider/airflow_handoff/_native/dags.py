@@ -9,13 +9,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from graphlib import TopologicalSorter
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from airflow.sdk import DAG, BaseOperator, Param, TaskGroup
 
 from airflow_handoff._airflow.supervisor import serialization
 from airflow_handoff._airflow.supervisor.assets import normalize_dag_assets
 from airflow_handoff.compat.errors import AirflowFailException
+
+if TYPE_CHECKING:
+    from airflow.sdk import Context
 
 #: A worker applies the cluster policies to the rebuilt Dag, so it needs every option that an SDK can set.
 _DAG_OPTIONS = (
@@ -45,7 +48,7 @@ class ProgramTask(BaseOperator):
     def __init__(self, *, item: Any = None, **kwargs: Any) -> None:
         super().__init__(**kwargs)
 
-    def execute(self, context: Any) -> None:
+    def execute(self, context: Context) -> None:
         """Fail, because only the approvals of a rebuilt Dag can run."""
         raise AirflowFailException(f"Task {self.task_id!r} must be run by its program.")
 

@@ -1,1 +1,4 @@
-"""The worker side of a request, shared by all HITL operators."""
+"""The request logic that all HITL operators share.
+
+The Dag processor runs the checks of arguments, policies and Dag structure. A worker runs the request itself.
+"""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from airflow_handoff._request.arguments import (
     CHECKED_ARGUMENTS,
@@ -20,9 +20,6 @@ from airflow_handoff.hitl.question_parts import (
     FormField,
     find_form_problems,
 )
-
-if TYPE_CHECKING:
-    pass
 
 
 def check_literals(

@@ -86,7 +86,7 @@ class Notifications:
         return transitions.record_turned_away(state, turned_away), notifiers
 
     def update_messages(self, state: RequestState, **event: Any) -> None:
-        """Let notifiers edit their earlier messages to show the current progress or the outcome."""
+        """Call the notifiers that edit their earlier messages to show the progress or the outcome."""
         threads = dict(state.threads.items() & self._earlier_threads.items())
         notifiers = (
             *self.notifiers,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from airflow_handoff._request.arguments import deduplicate_options, describe_list_error, to_string_list
 from airflow_handoff._request.assignees import parse_users
@@ -17,9 +17,6 @@ from airflow_handoff.hitl.question_parts import (
     find_json_problems,
     find_option_problems,
 )
-
-if TYPE_CHECKING:
-    pass
 
 
 def build_question(

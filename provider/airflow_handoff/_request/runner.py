@@ -124,7 +124,7 @@ class RequestOperator(Protocol):
         """Resume the task with a recovered answer, so that a subclass sees it too."""
 
     def _call_error_hook(self, event: Mapping[str, Any]) -> None:
-        """Let a subclass raise a custom exception for an error event."""
+        """Call the hook in which a subclass can raise a custom exception for an error event."""
 
 
 class RequestRunner:

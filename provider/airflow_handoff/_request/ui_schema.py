@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from airflow_handoff.hitl.fields import resolve_field_type
 from airflow_handoff.hitl.fields.containers import ListType, Record
@@ -10,9 +10,6 @@ from airflow_handoff.hitl.fields.schema import list_json_types
 from airflow_handoff.hitl.question_parts import (
     FormField,
 )
-
-if TYPE_CHECKING:
-    pass
 
 
 def adapt_schema_for_airflow_ui(field: FormField) -> dict[str, Any]:

@@ -186,7 +186,7 @@ def _is_in_workspace(settings: Mapping[str, str]) -> bool:
 
 
 def _list_flags(settings: Mapping[str, str]) -> list[str]:
-    """Let Go complete the first starters, which did not list the SDK's dependencies."""
+    """Return ``-mod=mod`` for a module without ``go.sum``. Early starters omit the SDK's dependencies."""
     module = Path(settings["GOMOD"]).parent
     is_complete = (module / "go.sum").exists() or (module / "vendor").is_dir()
     return [] if is_complete or _is_in_workspace(settings) else ["-mod=mod"]

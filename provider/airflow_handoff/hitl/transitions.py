@@ -128,7 +128,7 @@ def add_recovered_vote(state: RequestState, counted: Counted, now: datetime) -> 
 
 
 def assume_notified(state: RequestState, now: datetime) -> RequestState:
-    """Let the recipients of an earlier attempt's request be sent its outcome."""
+    """Mark the recipients of an earlier attempt's request as notified, so that they receive its outcome."""
     notified_before = {user.id: "" for user in map_voters_to_delegators(state, now)}
     return state.model_copy(update={"notified": {**notified_before, **state.notified}})
 

@@ -1,4 +1,4 @@
-"""Let the requester withdraw a request, which fails its task using their Airflow permissions."""
+"""Withdraw a request, which fails its task using the requester's Airflow permissions."""
 
 from __future__ import annotations
 
