@@ -148,6 +148,11 @@ class Deployment:
         with create_session(scoped=False) as session:
             session.execute(delete(Variable).where(Variable.key.in_(keys)))
 
+    def delete_requests(self):
+        """Delete the requests of every Dag."""
+        with create_session(scoped=False) as session:
+            session.execute(delete(HITLDetail))
+
     @contextlib.contextmanager
     def use_auth_manager(self, name):
         """Switch to ``fab`` or ``simple`` as if the API server had been restarted. The users are the same."""

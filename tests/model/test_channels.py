@@ -54,6 +54,7 @@ class History:
     def __init__(self, airflow, cli, plan):
         self.airflow, self.cli = airflow, cli
         self.disagreements = []
+        airflow.delete_requests()  # A delegation is announced only for the most urgent pending request.
         self._email_count = len(airflow.emails)
         rows = [{"number": key, "amount": amount, "currency": "EUR"} for key, amount in AMOUNTS.items()]
         channel = f"C{next(_CHANNEL_NUMBERS):08}"
