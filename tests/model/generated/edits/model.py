@@ -16,9 +16,12 @@ def find_stopped_tasks(nodes, verdicts, *, branches=True, starting=None):
     :param starting: the task that is about to start. Those before it may have run earlier than a decision.
     """
     stopped = set()
+    by_people = (
+        find_stopped_tasks(nodes, verdicts, branches=False, starting=starting) if branches else stopped
+    )
     for name in sorted(nodes, key=lambda name: len(_find_upstream(nodes, name))):
         node = nodes[name]
-        if _is_stopped_by_rule(node, stopped):
+        if _is_stopped_by_rule(node, by_people if _starts_before_choice(node) else stopped):
             stopped.add(name)
         is_reached = name not in stopped
         children = {child.name for child in nodes.values() if name in child.parents}
@@ -34,6 +37,11 @@ def find_stopped_tasks(nodes, verdicts, *, branches=True, starting=None):
             excluded = _find_excluded(nodes, node, children, verdict)
             stopped |= {one for one in excluded if one == starting or not _may_have_run(nodes[one])}
     return stopped
+
+
+def _starts_before_choice(node):
+    """The task that lists the items of a group is a parent too, and its success satisfies this rule."""
+    return node.rule == "one_success" and bool(node.group)
 
 
 def _may_have_run(node):
