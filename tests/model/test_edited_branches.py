@@ -264,12 +264,17 @@ def test_renamed_mapped_task_runs_for_the_approved_items(airflow, source):
 
 
 @full
-@pytest.mark.parametrize(("items", "paid"), [("BAC", []), ("ABC", ["A"])], ids=["reordered", "appended"])
+@pytest.mark.parametrize(
+    ("items", "paid"), [("BA", []), ("BAC", []), ("ABC", ["A"])], ids=["swapped", "reordered", "appended"]
+)
 def test_answer_does_not_move_to_another_item_of_a_literal_list(airflow, items, paid):
     def build(items):
-        return lambda: (
-            ApprovalOperator.partial(task_id="ask").expand(subject=[*items]) >> pay.expand(value=[*items])
-        )
+        def add_tasks():
+            ask = ApprovalOperator.partial(task_id="ask").expand(subject=[*items])
+            ask >> pay.expand(value=[*items])
+            ask.dag.resolve_template_files()  # A mapped task gets its record when a DagBag does this.
+
+        return add_tasks
 
     run = Payments(airflow, build("AB"))
     run.answer("ask", "Reject", index=1)

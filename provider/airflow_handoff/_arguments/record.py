@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import hashlib
+import json
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, cast
 
@@ -17,11 +19,12 @@ from airflow_handoff._arguments.effective import (
 from airflow_handoff._request import dagchecks
 from airflow_handoff._request.arguments import is_literal
 from airflow_handoff._request.policy import list_nested_values
+from airflow_handoff.compat.structure import MappedOperator, list_expand_inputs
 from airflow_handoff.hitl import task_rules
 from airflow_handoff.hitl.policy_fields import BRANCH
 
 if TYPE_CHECKING:
-    from airflow_handoff.compat.structure import MappedOperator, Operator
+    from airflow_handoff.compat.structure import Operator
 
 
 def build_record(task: Operator) -> task_rules.TaskRules:
@@ -43,6 +46,7 @@ def build_record(task: Operator) -> task_rules.TaskRules:
         elif name == "distinct_from":  # The tasks that any instance names.
             values[name] = list_nested_values(value.candidates)
     rules = task_rules.build_task_rules(values, unknown, xcom_sources)
+    rules = msgspec.structs.replace(rules, item_order=_digest_item_order(task))
     return add_structure(rules, task, cast("Any", get_operator_class(task)).kind, operator_args)
 
 
@@ -65,6 +69,19 @@ def add_structure(
         if (task_ids := find_tasks(task, name))
     )
     return msgspec.structs.replace(rules, kind=kind, branch_tasks=branch_tasks)
+
+
+def _digest_item_order(task: Operator) -> str | None:
+    mapped_nodes: list[object] = list(task.iter_mapped_task_groups())
+    if isinstance(task, MappedOperator):
+        mapped_nodes.append(task)
+    inputs = (value for node in mapped_nodes for value in list_expand_inputs(node))
+    lists = [
+        value
+        for value in inputs
+        if isinstance(value, list | tuple) and all(isinstance(item, str) for item in value)
+    ]
+    return hashlib.sha256(json.dumps(lists).encode()).hexdigest()[:16] if lists else None
 
 
 def _convert_results_to_templates(value: object) -> object:

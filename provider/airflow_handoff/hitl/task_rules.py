@@ -44,6 +44,8 @@ class TaskRules(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     :param kind: The kind of request. ``None`` if a task that was stored before 0.8 does not reveal it.
     :param branch_tasks: The tasks that each name of a branch means, except for the ID of a direct downstream
         task. ``None`` if the task has no branches, or was stored before 0.8.
+    :param item_order: A digest of the literal lists of strings that the task expands over. Nothing reads it.
+        Airflow sorts such lists to compare Dags, and would otherwise store no version if their items move.
     :param may_have_quorum: Whether one vote may not be enough.
     :param has_choice: Whether there are known to be several options.
     :param payload_schema: The literal schema of a callback, as JSON.
@@ -54,6 +56,7 @@ class TaskRules(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     version: int
     kind: str | None = None
     branch_tasks: tuple[tuple[str, tuple[str, ...]], ...] | None = None
+    item_order: str | None = None
     approval_key: str | None = None
     fail_on_reject: bool = False
     ignore_downstream_trigger_rules: bool = False
