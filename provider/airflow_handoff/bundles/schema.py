@@ -98,7 +98,8 @@ def _find_dag_problems(dag_id: str, entry: Mapping[str, Any]) -> Iterator[str]:
                 yield f"dags.{dag_id}.task_options: the Dag has no task {task!r}{hint}"
 
 
-def _describe_error(location: str, error: Any) -> str:
+def _describe_missing_quotes(location: str, error: Any) -> str | None:
+    """Describe a value that YAML has not parsed as a string, if that is the error."""
     value = error.instance
     if isinstance(value, (datetime.date, datetime.datetime)):
         return f'{location}: YAML parses {value} as a date; put it in quotes: "{value}"'
@@ -110,6 +111,13 @@ def _describe_error(location: str, error: Any) -> str:
         )
     if expects_string and isinstance(value, (int, float)):
         return f'{location}: expected a string, got the number {value}; put it in quotes: "{value}"'
+    return None
+
+
+def _describe_error(location: str, error: Any) -> str:
+    value = error.instance
+    if message := _describe_missing_quotes(location, error):
+        return message
     if error.validator == "required":
         missing_key = error.message.split("'")[1]
         similar_key = find_closest_match(missing_key, value)

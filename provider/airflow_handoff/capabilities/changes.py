@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 import subprocess
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from airflow_handoff.capabilities.config import Config, SdkSource
@@ -42,11 +42,17 @@ def find_affected_manifests(
         for source in sources
         if affects_all or any(map(has_changed, _list_inputs(source)))
     }
+    for manifest in _iter_changed_manifests(files):
+        manifests.setdefault(manifest.resolve(), manifest)
+    return tuple(manifests.values())
+
+
+def _iter_changed_manifests(files: Iterable[Path]) -> Iterator[Path]:
+    """Yield the existing manifests that are among *files*, or whose evidence is."""
     for path in files:
         manifest = manifest_of(path) if path.name.endswith(".evidence.json") else path
         if manifest and _MANIFEST_NAME.fullmatch(manifest.name) and manifest.is_file():
-            manifests.setdefault(manifest.resolve(), manifest)
-    return tuple(manifests.values())
+            yield manifest
 
 
 def complete_changed_files(

@@ -616,9 +616,7 @@ def wait_for_run(
             status = yield from fetch_run_status(run_id, dag_id)
         except (ServerUnreachable, NotSettled) as error:
             pause = max(every, error.retry_after or 0)
-            lost_connection = has_responded and error.status is None
-            is_transient = lost_connection or error.status in (425, 429, 502, 503, 504)
-            if not is_transient:
+            if not _is_transient_error(error, has_responded=has_responded):
                 raise
             if deadline is not None and clock() + pause > deadline:
                 raise
@@ -628,17 +626,27 @@ def wait_for_run(
         state = require_field(status, "status", str)
         if state == "Completed":
             return status
-        if state == "Failed":
-            raise RunFailed(run_id, (status.get("error") or {}).get("code"), status)
-        if state == "Interrupted":
-            interrupts = require_field(status, "interrupts", list)
-            first_interrupt: Mapping[str, Any] = {}
-            if interrupts and isinstance(interrupts[0], Mapping):
-                first_interrupt = interrupts[0]
-            raise RunInterrupted(run_id, require_field(first_interrupt, "approval_key", str), interrupts)
+        _raise_if_run_stopped(run_id, state, status)
         if deadline is not None and clock() + every > deadline:
             raise WaitTimedOut(f"Run {run_id} is still {state} after {timeout:g} seconds.", body=status)
         yield Pause(every)
+
+
+def _is_transient_error(error: ServerUnreachable | NotSettled, *, has_responded: bool) -> bool:
+    lost_connection = has_responded and error.status is None
+    return lost_connection or error.status in (425, 429, 502, 503, 504)
+
+
+def _raise_if_run_stopped(run_id: str, state: str, status: dict[str, Any]) -> None:
+    """Raise an error if the run has failed or is waiting for an answer."""
+    if state == "Failed":
+        raise RunFailed(run_id, (status.get("error") or {}).get("code"), status)
+    if state == "Interrupted":
+        interrupts = require_field(status, "interrupts", list)
+        first_interrupt: Mapping[str, Any] = {}
+        if interrupts and isinstance(interrupts[0], Mapping):
+            first_interrupt = interrupts[0]
+        raise RunInterrupted(run_id, require_field(first_interrupt, "approval_key", str), interrupts)
 
 
 def fetch_token(username: str, password: str) -> Operation[str]:

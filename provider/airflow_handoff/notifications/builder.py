@@ -242,10 +242,7 @@ def find_recipients(context: Context, now: datetime | None = None) -> dict[Respo
     event = get_event(context)["event"]
     eligible_users = map_voters_to_delegators(state, now or datetime.now(timezone.utc))
     if event in CLOSING_EVENTS:
-        notified = [
-            user for user in list_assignees_and_delegates(state) if user.id in state.notified
-        ] or list(eligible_users)
-        return {**_find_requester(context), **dict.fromkeys(_add_overruled_approvers(state, notified), "")}
+        return _find_outcome_recipients(context, state, eligible_users)
     without_vote = [
         user for user, delegator in eligible_users.items() if state.find_vote(delegator or user) is None
     ]
@@ -260,6 +257,14 @@ def find_recipients(context: Context, now: datetime | None = None) -> dict[Respo
     if event == "reminded" or (event == "escalated" and not not_notified):
         return dict.fromkeys(without_vote, "")
     return dict.fromkeys(not_notified, "")
+
+
+def _find_outcome_recipients(
+    context: Context, state: RequestState, eligible_users: Iterable[Respondent]
+) -> dict[Respondent, str]:
+    notified = [user for user in list_assignees_and_delegates(state) if user.id in state.notified]
+    approvers = _add_overruled_approvers(state, notified or list(eligible_users))
+    return {**_find_requester(context), **dict.fromkeys(approvers, "")}
 
 
 def _add_overruled_approvers(state: RequestState, users: Sequence[Respondent]) -> list[Respondent]:

@@ -107,19 +107,25 @@ def list_ignored_options(task: Any) -> list[str]:
         key_read_pattern = re.compile(f"task_ids='{re.escape(task.task_id)}'[^)]*key='(?!return_value')")
         if any(key_read_pattern.search(f"{vars(downstream)}") for downstream in task.downstream_list):
             option_names.append("multiple_outputs")
-    if task.is_mapped:
-        if not is_native_dag_file(task.dag.fileloc):  # The program of a native Dag resolves them itself.
-            option_names.append(MAPPED_ARGUMENTS)
-    elif hasattr(task, "arg_bindings"):
-        if any("{{" in str(binding.get("value")) for binding in task.arg_bindings or ()):
-            option_names.append(TEMPLATED_ARGUMENTS)
-    else:  # Airflow 3.3 derives only dependencies from the arguments.
-        op_args = getattr(task, "op_args", None) or ()
-        op_kwargs = getattr(task, "op_kwargs", None) or {}
-        arguments = [*op_args, *op_kwargs.values()]
-        if any(not str(value).startswith("{{ task_instance.xcom_pull(") for value in arguments):
-            option_names.append("arguments")
+    if argument_option := _find_ignored_arguments(task):
+        option_names.append(argument_option)
     return [name.removeprefix("has_").removesuffix("_hook").removeprefix("_") for name in option_names]
+
+
+def _find_ignored_arguments(task: Any) -> str | None:
+    """Return which kind of the stub's arguments its program does not receive, if any."""
+    if task.is_mapped:  # The program of a native Dag resolves them itself.
+        return None if is_native_dag_file(task.dag.fileloc) else MAPPED_ARGUMENTS
+    if hasattr(task, "arg_bindings"):
+        has_templates = any("{{" in str(binding.get("value")) for binding in task.arg_bindings or ())
+        return TEMPLATED_ARGUMENTS if has_templates else None
+    # Airflow 3.3 derives only dependencies from the arguments.
+    op_args = getattr(task, "op_args", None) or ()
+    op_kwargs = getattr(task, "op_kwargs", None) or {}
+    arguments = [*op_args, *op_kwargs.values()]
+    if any(not str(value).startswith("{{ task_instance.xcom_pull(") for value in arguments):
+        return "arguments"
+    return None
 
 
 def list_ignored_settings() -> list[str]:

@@ -92,15 +92,7 @@ def build_checklist(
     """
     approvals = [vote for vote in votes if vote.approved]
     awaited = _group_by_assignee(delegator_by_user)
-    lines = _build_group_lines(rules.groups, approvals, awaited)
-    other_approvals = [vote for vote in approvals if not any(vote in line.approvals for line in lines)]
-    if other_count := needed_approvals(rules) - sum(line.required for line in lines):
-        filled = count_filled_slots(rules, votes) - sum(line.filled for line in lines)
-        candidates = awaited if filled < other_count else ()
-        lines.append(Line("", filled, other_count, tuple(other_approvals), candidates))
-    else:
-        for vote in other_approvals:
-            _add_surplus_approval(lines, rules.groups, vote)
+    lines = _build_lines(rules, votes, awaited)
     will_add_users = any(step.people for step in rules.levels[level:])
     rejections = tuple(vote for vote in votes if not vote.approved)
     has_no_spare_user = len(approvals) + len(awaited) == needed_approvals(rules) > 1 and not rejections
@@ -112,6 +104,21 @@ def build_checklist(
         rejections=rejections,
         required_rejections=rules.required_rejections,
     )
+
+
+def _build_lines(rules: Rules, votes: Sequence[Vote], awaited: tuple[Awaited, ...]) -> list[Line]:
+    """Return a line for each group, and one for the approvals that anyone can give."""
+    approvals = [vote for vote in votes if vote.approved]
+    lines = _build_group_lines(rules.groups, approvals, awaited)
+    other_approvals = [vote for vote in approvals if not any(vote in line.approvals for line in lines)]
+    if other_count := needed_approvals(rules) - sum(line.required for line in lines):
+        filled = count_filled_slots(rules, votes) - sum(line.filled for line in lines)
+        candidates = awaited if filled < other_count else ()
+        lines.append(Line("", filled, other_count, tuple(other_approvals), candidates))
+    else:
+        for vote in other_approvals:
+            _add_surplus_approval(lines, rules.groups, vote)
+    return lines
 
 
 def _group_by_assignee(delegator_by_user: Mapping[Respondent, Respondent | None]) -> tuple[Awaited, ...]:
