@@ -1,4 +1,4 @@
-"""Render ``benchmarks/results`` as the tables in the docs. ``scripts/generate.py`` calls this module."""
+"""Render ``benchmarks/results`` as the tables in the docs. ``generate_docs.py`` calls this module."""
 
 from __future__ import annotations
 

@@ -23,7 +23,8 @@ def script(monkeypatch):
     import generate
 
     yield generate
-    del sys.modules["generate"]
+    for name in ("generate", "generate_docs", "generate_sdks"):
+        del sys.modules[name]
 
 
 @pytest.mark.slow
@@ -46,7 +47,7 @@ def test_a_new_message_is_one_class(script, monkeypatch):
     WaterPlants.__annotations__.update(
         room=str, litres=float | None
     )  # annotations of a local class cannot be resolved
-    for module in (script, reference):
+    for module in (script.generate_docs, script.generate_sdks, reference):
         monkeypatch.setattr(module, "REQUESTS", {**reference.REQUESTS, "WaterPlants": WaterPlants})
     made = {path.name: text for path, text in script.render_outputs().items() if path.read_text() != text}
     assert sorted(made) == ["messages.go", "messages.md", "messages.rs", "requests.py"]
@@ -61,9 +62,9 @@ def test_a_new_message_is_one_class(script, monkeypatch):
 def test_rust_structs_do_not_gain_fields(script):
     """Struct literals keep compiling if the schema adds an optional field. A required one is an error."""
     grown = msgspec.defstruct("GetVariable", [("key", str), ("team", str | None, None)])
-    assert [field.name for field in script.list_rust_fields("GetVariable", grown)] == ["key"]
+    assert [field.name for field in script.generate_sdks.list_rust_fields("GetVariable", grown)] == ["key"]
     with pytest.raises(SystemExit, match="team"):
-        script.list_rust_fields(
+        script.generate_sdks.list_rust_fields(
             "GetVariable", msgspec.defstruct("GetVariable", [("key", str), ("team", str)])
         )
 
