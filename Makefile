@@ -19,9 +19,7 @@ POSTGRESQL = HANDOFF_DATABASE=$${HANDOFF_DATABASE:-postgresql}
 PARALLEL := --no-print-directory --keep-going -j2 $(if $(filter output-sync,$(.FEATURES)),--output-sync=target)
 
 help:
-	@awk -F ':.*## ' '/^# -- / { print "\n" substr($$0, 6) } /^[a-z-]+:.*## / { printf "  %-20s%s\n", $$1, $$2 }' Makefile
-
-# -- Environments
+	@awk -F ':.*## ' '/^# -- / { print "\n" substr($$0, 6) } /^[a-z-]+:.*## / { printf "  %-20s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 DEMO_ENV := .venv-$(NEWEST)/ready-demo
 TEST_ENV := .venv-$(NEWEST)/ready-test
@@ -37,28 +35,7 @@ $(ALL_ENVS): .venv-%/ready: constraints/airflow-%.txt $(ENV_SOURCES)
 $(DEMO_ENV) $(TEST_ENV): .venv-$(NEWEST)/ready-%: constraints/airflow-$(NEWEST).txt $(ENV_SOURCES)
 	@"$(PYTHON)" scripts/environment.py --only $*
 
-venv: .venv-$(AIRFLOW)/ready ## Create the environment for one Airflow version, such as AIRFLOW=3.1 (default: latest)
-
-environments: $(VERSION_ENVS) ## Create the environments for all Airflow versions
-
-constraints: ## Regenerate constraints/airflow-*.txt
-	@"$(PYTHON)" scripts/environment.py --compile $(ARGS)
-
-tools: ## Install PostgreSQL, browsers and other system packages for the tests (Debian)
-	@scripts/install-tools.sh --full
-
-executors: .venv-$(NEWEST)-executors/ready ## Install what the tests of KubernetesExecutor and EdgeExecutor need
-	@scripts/install-kubernetes.sh
-
-install-mysql:
-	@scripts/install-mysql.sh
-
-clean: ## Remove environments, caches and build results
-	rm -rf .venv .venv-* .tools .airflow build dist docs/_build .*_cache
-
-.PHONY: help venv environments constraints tools executors install-mysql clean
-
-# -- Quick checks
+# -- Everyday work
 
 QUICK := -m "not slow and not full"
 WORKERS := -n auto --maxprocesses 4 --dist loadgroup
@@ -83,7 +60,40 @@ unit: $(TEST_ENV) ## Run the quick unit tests
 smoke: $(TEST_ENV) ## Run one approval on a real Airflow
 	@$(BIN)/python $(PYTEST) -m smoke tests/system/test_demo.py
 
-.PHONY: demo test demo-test unit smoke
+lint: $(DEV_ENV) ## Check style, imports, capability manifests and generated files
+	@$(BIN)/prek run --all-files --quiet
+
+types: $(DEV_ENV) ## Type-check the provider and the Python SDK
+	@$(BIN)/mypy
+	@cd sdks/python && ../../$(BIN)/mypy
+
+docs: $(DEV_ENV) ## Build docs/_build/html; warnings are errors
+	@$(BIN)/python -m sphinx -W --keep-going -q -b html docs docs/_build/html
+
+.PHONY: help demo test demo-test unit smoke lint types docs
+
+# -- Environments
+
+venv: .venv-$(AIRFLOW)/ready ## Create the environment for one Airflow version, such as AIRFLOW=3.1 (default: latest)
+
+environments: $(VERSION_ENVS) ## Create the environments for all Airflow versions
+
+constraints: ## Regenerate constraints/airflow-*.txt
+	@"$(PYTHON)" scripts/environment.py --compile $(ARGS)
+
+tools: ## Install PostgreSQL, browsers and other system packages for the tests (Debian)
+	@scripts/install-tools.sh --full
+
+executors: .venv-$(NEWEST)-executors/ready ## Install what the tests of KubernetesExecutor and EdgeExecutor need
+	@scripts/install-kubernetes.sh
+
+install-mysql:
+	@scripts/install-mysql.sh
+
+clean: ## Remove environments, caches and build results
+	rm -rf .venv .venv-* .tools .airflow build dist docs/_build .*_cache
+
+.PHONY: venv environments constraints tools executors install-mysql clean
 
 # -- What CI adds
 
@@ -94,13 +104,6 @@ COMPAT := $(OLDER:%=compat-%)
 test-system: $(VERSION_ENVS) $(FAB_ENV) .venv-$(OLDEST)-fab/ready ## Run what CI adds to make test
 	@$(MAKE) $(PARALLEL) model-regressions slow-unit system inprocess differential model-generated \
 		oldest $(COMPAT) types lint fab
-
-lint: $(DEV_ENV) ## Check style, imports, capability manifests and generated files
-	@$(BIN)/prek run --all-files --quiet
-
-types: $(DEV_ENV) ## Type-check the provider and the Python SDK
-	@$(BIN)/mypy
-	@cd sdks/python && ../../$(BIN)/mypy
 
 slow: slow-unit inprocess ## Run the slow unit, integration and in-process tests
 
@@ -146,143 +149,8 @@ differential: $(DEV_ENV) ## Compare a real Airflow with and without Handoff
 system: $(VERSION_ENVS) ## Run one journey for each promise and each SDK on a real Airflow
 	@$(POSTGRESQL) $(BIN)/python $(PYTEST) $(SLOW) --ignore tests/system/test_differential.py tests/system
 
-.PHONY: test-system lint types slow slow-unit inprocess compat $(COMPAT) oldest fab model model-generated \
+.PHONY: test-system slow slow-unit inprocess compat $(COMPAT) oldest fab model model-generated \
 	model-regressions differential system
-
-# -- Before a release
-
-FULL_UNIT := $(VERSIONS:%=full-unit-%)
-FULL_INPROCESS := $(VERSIONS:%=full-inprocess-%)
-FULL_FAB := $(VERSIONS:%=full-fab-%)
-FULL_MODEL := $(VERSIONS:%=full-model-%)
-FULL_POSTGRESQL := $(VERSIONS:%=full-postgresql-%)
-FULL_SYSTEM := $(FULL_POSTGRESQL) full-sqlite full-celery
-FULL_DEPLOYMENTS := full-deployments full-executors full-upgrades
-
-OLDER_PARTS := $(OLDER:%=older-%)
-
-COMMON_PARTS := full-executors full-upgrades managed browsers newcomer $(FULL_FAB) types lint
-PARTS := full-model-$(NEWEST) newest-deployments full-unit-$(NEWEST) full-postgresql-$(NEWEST) $(OLDER_PARTS) \
-	other-databases celery full-inprocess-$(NEWEST) $(COMMON_PARTS)
-MATRIX_PARTS := $(FULL_MODEL) mysql full-deployments $(FULL_SYSTEM) $(FULL_UNIT) $(FULL_INPROCESS) $(COMMON_PARTS)
-RECORDED_PARTS := $(addprefix part-,$(sort $(PARTS) $(MATRIX_PARTS)))
-
-test-full: $(ALL_ENVS) ## Run every test once, and what differs on other versions, databases and executors
-	@$(MAKE) $(PARALLEL) $(PARTS:%=part-%); $(MAKE) --no-print-directory test-summary
-
-$(RECORDED_PARTS): part-%:
-	@"$(PYTHON)" scripts/record_parts.py run $*
-
-test-summary: ## List the latest result and commit of each part of test-full (make part-NAME runs one)
-	@"$(PYTHON)" scripts/record_parts.py summary $(PARTS)
-
-VERSIONED := -m "compat or (versioned and not full)"
-JOURNEYS := -m "shared and (journey or compat)"
-
-older: $(OLDER_PARTS) ## Test the differences and the journeys on each older Airflow version
-$(OLDER_PARTS): older-%: $(VERSION_ENVS) .venv-%-fab/ready
-	@.venv-$*/bin/python $(PYTEST) $(VERSIONED) tests/unit
-	@.venv-$*/bin/python $(PYTEST) $(VERSIONED) tests/inprocess
-	@$(POSTGRESQL) .venv-$*-fab/bin/python $(PYTEST) $(VERSIONED) tests/model --ignore tests/model/browser
-	@$(POSTGRESQL) HANDOFF_VERSIONS=$* $(BIN)/python $(PYTEST) $(JOURNEYS) tests/system
-
-# On SQLite, the oldest Airflow resumes tasks through the triggerer.
-other-databases: $(VERSION_ENVS) $(FAB_ENV) install-mysql ## Test the differences and the journeys on SQLite and MySQL
-	@HANDOFF_DATABASE=mysql $(FAB_BIN)/python $(PYTEST) -m "sql or compat" tests/model
-	@HANDOFF_DATABASE=sqlite $(FAB_BIN)/python $(PYTEST) -m "sql or compat" tests/model
-	@HANDOFF_DATABASE=sqlite $(BIN)/python $(PYTEST) -m "shared and (slow or database)" tests/system
-
-celery: $(DEV_ENV) ## Run the journeys with CeleryExecutor
-	@HANDOFF_DATABASE=postgresql HANDOFF_EXECUTOR=CeleryExecutor HANDOFF_VERSIONS=$(NEWEST) \
-		$(BIN)/python $(PYTEST) $(JOURNEYS) tests/system
-
-# These tests choose their own database and executor.
-EXECUTOR_TESTS := $(wildcard tests/system/test_kubernetes*.py) tests/system/test_edge.py
-UPGRADE_TESTS := $(wildcard tests/system/test_upgrade_*.py)
-SEPARATE_TESTS := $(EXECUTOR_TESTS) $(UPGRADE_TESTS) tests/system/test_managed.py
-
-newest-deployments: $(ALL_ENVS) executors install-mysql
-	@$(BIN)/python $(PYTEST) -m "not shared and not older" $(SEPARATE_TESTS:%=--ignore=%) tests/system
-
-full-executors: $(DEV_ENV) executors ## Test KubernetesExecutor and EdgeExecutor
-	@$(BIN)/python $(PYTEST) $(EXECUTOR_TESTS)
-
-full-upgrades: $(ALL_ENVS) ## Finish the requests that earlier releases have stored
-	@$(BIN)/python $(PYTEST) $(UPGRADE_TESTS)
-
-browsers: $(FAB_ENV) ## Run the generated test of the pages in Chromium, WebKit and Firefox
-	@scripts/install-geckodriver.sh
-	@PATH="$$PATH:$$PWD/.tools/geckodriver/bin" $(FAB_BIN)/python $(PYTEST) tests/model/browser
-
-# Airflow 3.3.1 is also the patch release on which the guards need a workaround.
-managed: $(DEV_ENV) .venv-3.3.1-fab/ready ## Test a configuration like Amazon MWAA's, behind nginx
-	@.venv-3.3.1-fab/bin/python $(PYTEST) tests/model/test_refusals.py
-	@$(BIN)/python $(PYTEST) tests/system/test_managed.py
-
-newcomer: ## Run make demo and make test in an archive, as an ordinary user, on the newest Pythons
-	@"$(PYTHON)" scripts/newcomer.py $(ARGS)
-
-patch-releases: ## Run one journey on every release of Airflow, and record the results (ARGS="--help")
-	@"$(PYTHON)" scripts/other_airflows.py $(ARGS)
-
-release: $(DEV_ENV) ## Build dist/ and test it with the oldest and latest Airflow
-	@$(BIN)/python scripts/release.py $(if $(GO_MODULE),--go-module $(GO_MODULE))
-
-.PHONY: older $(OLDER_PARTS) other-databases celery newest-deployments
-
-# -- The weekly matrix and its parts
-
-test-matrix: export HANDOFF_ALL_SEEDS = 1
-test-matrix: $(ALL_ENVS) ## Run all tests and seeds on all versions, databases and executors
-	@$(MAKE) $(PARALLEL) $(MATRIX_PARTS:%=part-%); "$(PYTHON)" scripts/record_parts.py summary $(MATRIX_PARTS)
-
-full-unit: $(FULL_UNIT) $(FULL_INPROCESS) $(FULL_FAB) ## Run all unit and in-process tests on all versions
-
-# The tests of the SDKs themselves run only once.
-SDK_TESTS := conformance/test_sdks.py sdks/test_go.py sdks/test_python.py sdks/test_rust.py
-$(OLDER:%=full-unit-%): full-unit-%: $(VERSION_ENVS)
-	@.venv-$*/bin/python $(PYTEST) tests/unit $(SDK_TESTS:%=--ignore=tests/unit/%)
-
-full-unit-$(NEWEST): $(VERSION_ENVS)
-	@$(BIN)/python $(PYTEST) tests/unit tests/integration
-
-$(FULL_INPROCESS): full-inprocess-%: .venv-%/ready
-	@.venv-$*/bin/python $(PYTEST) tests/inprocess
-
-$(FULL_FAB): full-fab-%: .venv-%-fab/ready
-	@.venv-$*-fab/bin/python $(PYTEST) tests/unit/fab
-
-full-model: $(FULL_MODEL) ## Run all model-based tests on all versions
-$(FULL_MODEL): DATABASE = sqlite
-full-model-$(OLDEST) full-model-$(NEWEST): DATABASE = postgresql
-$(FULL_MODEL): full-model-%: .venv-%-fab/ready
-	@HANDOFF_DATABASE=$(DATABASE) .venv-$*-fab/bin/python $(PYTEST) tests/model --ignore tests/model/browser
-
-full-system: $(FULL_SYSTEM) ## Run the system tests on each database and executor
-
-# These targets run in parallel, and must not rebuild the programs that another is running.
-$(FULL_SYSTEM) $(FULL_DEPLOYMENTS) $(OLDER_PARTS) other-databases celery newest-deployments: \
-	export HANDOFF_BUILD_FOLDER = languages-$@
-
-full-postgresql: $(FULL_POSTGRESQL)
-$(FULL_POSTGRESQL): full-postgresql-%: .venv-%/ready $(DEV_ENV)
-	@HANDOFF_DATABASE=postgresql HANDOFF_VERSIONS=$* $(BIN)/python $(PYTEST) -m shared tests/system
-
-full-sqlite: $(VERSION_ENVS)
-	@$(BIN)/python $(PYTEST) -m "portable and (compat or not older)" tests/system
-
-full-celery: $(DEV_ENV)
-	@HANDOFF_DATABASE=postgresql HANDOFF_EXECUTOR=CeleryExecutor \
-		$(BIN)/python $(PYTEST) -m "portable and not older" tests/system
-
-full-deployments: $(ALL_ENVS) executors install-mysql ## Run the system tests that start their own deployment
-	@$(BIN)/python $(PYTEST) -m "not shared" $(SEPARATE_TESTS:%=--ignore=%) tests/system
-
-mysql: $(FAB_ENV) install-mysql ## Run the model-based tests on MySQL
-	@HANDOFF_DATABASE=mysql $(FAB_BIN)/python $(PYTEST) tests/model --ignore tests/model/browser
-
-.PHONY: test-full test-matrix $(RECORDED_PARTS) test-summary full-unit $(FULL_UNIT) $(FULL_INPROCESS) $(FULL_FAB) full-model $(FULL_MODEL) full-system \
-	full-postgresql $(FULL_SYSTEM) $(FULL_DEPLOYMENTS) mysql managed browsers newcomer
 
 # -- Other checks
 
@@ -319,17 +187,10 @@ model-mutations: $(FAB_ENV) ## Report which deliberate bugs the tests find (ARGS
 chaos: $(DEV_ENV) ## Kill components at random while requests run (ARGS="--help")
 	@$(BIN)/python -m tests.chaos $(ARGS)
 
-.PHONY: patch-releases test-newest test-language coverage model-long model-retries model-edits compare \
+.PHONY: test-newest test-language coverage model-long model-retries model-edits compare \
 	model-mutations chaos
 
-# -- Documentation and benchmarks
-
-docs: $(DEV_ENV) ## Build docs/_build/html; warnings are errors
-	@$(BIN)/python -m sphinx -W --keep-going -q -b html docs docs/_build/html
-
-check-tag: # Fails unless the commit has the tag of the next release.
-	@"$(PYTHON)" -c "from scripts.version import NEXT, version; \
-		raise SystemExit(0 if version() == NEXT else f'Expected the tag v{NEXT} on this commit.')"
+# -- Recorded results and benchmarks
 
 features: $(VERSION_ENVS) ## Record feature test results for each Airflow version and update the tables
 	@$(BIN)/python $(PYTEST) tests/system -m proves --record-features
@@ -348,4 +209,13 @@ bench-answers: $(VERSION_ENVS) ## Benchmark answers; see benchmarks/README.md fo
 	@failed=0; for part in resume settle "settle --executor CeleryExecutor --versions $(NEWEST)" \
 		standalone policy batch votes woken; do $(BIN)/python benchmarks/answers.py $$part || failed=1; done; exit $$failed
 
-.PHONY: docs release check-tag features evidence $(BENCHMARKS) bench-answers
+bench-request-page: $(VERSION_ENVS) # CHECKOUT is another release, with its own .venv.
+	$(if $(CHECKOUT),,$(error Name the checkout to compare with: make bench-request-page CHECKOUT=PATH))
+	@$(BIN)/python -m benchmarks.request_page "$(CHECKOUT)"
+
+bench-start-check: $(FAB_ENV)
+	@$(FAB_BIN)/python -m benchmarks.start_check $(ARGS)
+
+.PHONY: features evidence $(BENCHMARKS) bench-answers bench-request-page bench-start-check
+
+include scripts/release.mk
