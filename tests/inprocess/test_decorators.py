@@ -222,7 +222,7 @@ def test_dag_params_are_not_form_fields(human: Human) -> None:
 
 @pytest.mark.full
 def test_missing_options_fail_before_the_request_opens(human: Human) -> None:
-    """Neither the decorator nor the function names any."""
+    """The task fails if neither the decorator nor the function provides options."""
 
     @dag(schedule=None)
     def flow():

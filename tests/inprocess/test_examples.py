@@ -184,7 +184,7 @@ def test_policy_changes(human: Human) -> None:
 
 @pytest.mark.full
 def test_policy_by_rule(human: Human) -> None:
-    """A small amount is approved by rule, a large one by somebody."""
+    """The rule approves a small amount, and a user approves a large one."""
     run = human.run(EXAMPLES / "policy_by_rule.py", conf={"amount": 80})
     assert (run.asked, run.xcom("pay")) == ([], "approved_by_rule")
     human.will("approve", "Approve")

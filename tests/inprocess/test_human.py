@@ -130,7 +130,7 @@ def test_defaults_apply_on_timeout(human: Human) -> None:
 
 
 def test_an_answer_in_time_wins_over_one_that_comes_too_late(human: Human) -> None:
-    """The clock decides."""
+    """An answer before the deadline is used. After the deadline, the default applies."""
     human.will("ask", "a", after=timedelta(hours=2))
     run = human.run(one(response_timeout=timedelta(hours=3), defaults=["b"]))
     assert run.xcom("ask")["chosen_options"] == ["a"]
@@ -304,7 +304,7 @@ class DeferringOperator(BaseOperator):
 
 
 def test_other_triggers_are_run_in_line(human: Human) -> None:
-    """As in ``DAG.test``."""
+    """The triggers of other operators run in the test's process, as in ``DAG.test``."""
 
     @dag(schedule=None)
     def flow():

@@ -58,7 +58,7 @@ def test_branch_reports_the_followed_tasks(human):
 
 
 def test_notifiers_see_the_question_as_it_is_asked(human):
-    """Rendered, and with options that another task has computed."""
+    """The question is rendered, and has the options that another task has computed."""
     human.will("ask", "stew")
     with DAG("flow", schedule=None) as dag:
 

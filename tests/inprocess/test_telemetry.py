@@ -110,7 +110,7 @@ def test_the_program_gets_the_trace(run: tuple[Collector, str]) -> None:
 
 @pytest.mark.full
 def test_without_a_collector_nothing_is_kept(tmp_path: Path) -> None:
-    """The program sees no trace, and its run is as it was."""
+    """The program receives no trace context, and otherwise runs normally."""
     assert "runs in ''" in played(tmp_path, {})
 
 

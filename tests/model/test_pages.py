@@ -37,7 +37,7 @@ def test_reassign_by_name_or_email(airflow, name):
 
 
 def test_rejecting_ignores_required_fields(airflow):
-    """Approving does not."""
+    """Approving still requires them."""
     run = Run(airflow, Scenario("task.approval", "Approve", "Reject"), params={"code": Param(type="integer")})
     run.advance()
     assert [run.answer("ada", one, channel="page").status_code for one in ("Approve", "Reject")] == [400, 303]

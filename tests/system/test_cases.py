@@ -277,7 +277,7 @@ def results(cluster, request):
     "dag_id", [pytest.param(name, marks=pytest.mark.since(since)) for name, (_, since) in CASES.items()]
 )
 def test_case(results, dag_id):
-    """The case holds."""
+    """Each case has its expected result on a real Airflow."""
     results[dag_id].result()
 
 

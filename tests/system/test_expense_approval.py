@@ -52,7 +52,7 @@ def test_the_walk_through_of_the_documentation_runs(stack: Stack, tmp_path: Path
 
 
 def test_the_script_of_the_examples_rejects(stack: Stack, tmp_path: Path) -> None:
-    """The same by approve_cli.sh: a rejected run is a failed one, and exit status 1."""
+    """``approve_cli.sh`` rejects the request, so the run fails and the script exits with 1."""
     script = str(ROOT / "example_dags" / "approve_cli.sh")
     done = shell(stack, tmp_path, script, "no", "seen by the script")
     assert done.returncode == 1, done.stdout + done.stderr

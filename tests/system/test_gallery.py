@@ -189,7 +189,7 @@ def test_keys_alone_answer_without_any_script(gallery: dict[str, Any], browser: 
 
 
 def test_scripts_are_inert_on_every_page_without_the_policy(gallery: dict[str, Any]) -> None:
-    """In subject, body, options, fields, values, comments and names, also of those who have answered."""
+    """The scripts are in the subject, body, options, fields, values, comments and respondents' names."""
     with Browser() as alone:
         alone.ignore_policies()
         alone.open(f"{gallery['url']}/api/v2/version")

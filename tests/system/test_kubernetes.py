@@ -110,7 +110,7 @@ def test_a_denied_start_leaves_no_pod(k8s):
 
 @pytest.mark.full
 def test_a_request_is_listed_while_the_pod_of_a_reminder_starts(k8s):
-    """Nobody has answered it yet."""
+    """The request is still unanswered, although its task is not suspended."""
     delays = k8s.kubelet.run_delays["listed"] = Delays()
     run = asking(k8s, "reminded", "listed")
     delays.start = math.inf

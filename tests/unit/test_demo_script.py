@@ -88,7 +88,7 @@ def test_unexpected_state_exits_with_1(monkeypatch, capsys, wrong):
     ("trouble", "code"), [(StackError("the scheduler died"), 1), (KeyboardInterrupt(), 130)]
 )
 def test_failure_or_interrupt_exits_nonzero(monkeypatch, capsys, trouble, code):
-    """No traceback."""
+    """The script prints no traceback."""
 
     def play(*_: Any) -> bool:
         raise trouble

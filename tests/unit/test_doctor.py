@@ -177,7 +177,7 @@ def bundle(folder, name="b", body="", dag_id="d"):
 
 
 def test_an_edited_bundle_is_reported(configure, tmp_path):
-    """The file and the reason."""
+    """The finding names the file and the reason."""
     invalid = executable(tmp_path / "root" / "a", "sales")
     invalid.write_bytes(invalid.read_bytes()[:-9] + b"?AFBNDL01")
     edited = executable(tmp_path / "root" / "b", "mail")
@@ -190,7 +190,7 @@ def test_an_edited_bundle_is_reported(configure, tmp_path):
 
 
 def test_duplicate_bundles_are_both_named(configure, tmp_path):
-    """Both are named."""
+    """The finding names both bundles."""
     executable(tmp_path / "root" / "a", "sales")
     executable(tmp_path / "root" / "b", "sales")
     configure({"mine": entry(EXECUTABLE, executables_root=str(tmp_path / "root"))})
@@ -311,7 +311,7 @@ def test_overly_broad_root_is_not_scanned(configure, tmp_path, monkeypatch):
 
 
 def test_a_root_without_bundles(configure, tmp_path):
-    """A warning: there may be some later."""
+    """This is only a warning, because bundles may be deployed later."""
     (tmp_path / "root").mkdir()
     configure({"mine": entry(EXECUTABLE, executables_root=str(tmp_path / "root"))})
     one = found("no-bundles", probing=False)
@@ -460,7 +460,7 @@ def test_output_has_only_findings(monkeypatch, recwarn):
 
 
 def test_documented_codes_exist():
-    """DoctorFinding codes are public, so every documented one must still be in the source."""
+    """The codes of findings are public, so every documented one must still be in the source."""
     rows = re.findall(r"^\| (`.*?) \|", (ROOT / "docs/operations/doctor.md").read_text(), re.MULTILINE)
     source = "".join(path.read_text() for path in (ROOT / "provider/airflow_handoff/doctor").glob("*.py"))
     assert rows

@@ -42,7 +42,7 @@ def test_python_blocks_compile_and_their_imports_exist(source):
 
 
 def test_the_dag_of_the_readme_parses():
-    """The README's Dag is a Dag with the tasks it shows."""
+    """The README's code creates a Dag with the expected tasks."""
     sources = [p.values[0] for p in blocks("python") if p.id.startswith("README")]
     namespace: dict[str, object] = {"__name__": "readme"}
     source = next(s for s in sources if "@dag" in s).replace("\npayment_run()\n", "\nmade = payment_run()\n")

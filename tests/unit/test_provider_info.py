@@ -33,7 +33,7 @@ def test_the_installed_airflow_accepts_it():
 
 
 def test_it_is_one_literal():
-    """Nothing is computed: discovery runs before Airflow itself is imported."""
+    """Airflow discovers providers before it has finished importing, so the metadata is not computed."""
     (function,) = (
         node for node in ast.walk(ast.parse(inspect.getsource(module))) if isinstance(node, ast.Return)
     )

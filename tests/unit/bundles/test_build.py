@@ -120,7 +120,7 @@ def test_second_bundle_of_a_dag_gets_a_warning(create_project):
     ids=["elf", "mach-o", "pe", "script", "truncated"],
 )
 def test_platform_is_read_from_the_header(tmp_path, header, platform):
-    """A script has none."""
+    """A script has no platform."""
     (tmp_path / "program").write_bytes(header)
     assert read_program_platform(tmp_path / "program") == platform
 
@@ -135,7 +135,7 @@ def test_program_for_another_platform_names_both(tmp_path):
 
 
 def test_unpacked_program_is_named(tmp_path):
-    """Libraries and other files are not."""
+    """Libraries and other files are not reported as unpacked programs."""
     for name in ("sales", "libsales.so.1"):
         (tmp_path / name).write_bytes(RISCV_PROGRAM)
     (tmp_path / "notes").write_text("no program")
@@ -147,7 +147,7 @@ def test_unpacked_program_is_named(tmp_path):
 
 
 def test_init_names_the_sdk_only_once(tmp_path):
-    """The copy has dozens of files."""
+    """The output does not list the dozens of files in the copy of the SDK."""
     assert run_handoff("init", "go", tmp_path / "sales").output.count("sales/sdk") == 1
 
 

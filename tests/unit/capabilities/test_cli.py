@@ -188,7 +188,7 @@ def test_matrix_of_named_files_into_named_targets(tmp_path: Path, monkeypatch: p
 
 
 def test_matrix_on_the_terminal() -> None:
-    """Without a target it is printed, in any format."""
+    """Without a target, the matrix is printed in the requested format."""
     assert run("matrix", DATA / "go.yaml").output.startswith("| Dimension | Tier | go |\n")
     assert run("matrix", DATA / "go.yaml", "--format", "rst").output.startswith(".. list-table::\n")
     assert json.loads(run("matrix", DATA / "go.yaml", "--json").output)["sdks"][0]["sdk"] == "go"
@@ -226,7 +226,7 @@ def test_matrix_rejects_duplicate_or_invalid_sdks(repository: Path) -> None:
 
 
 def test_diff() -> None:
-    """As Markdown for release notes and as JSON."""
+    """The differences are printed as Markdown for release notes, or as JSON."""
     files = (DATA / "java-first-generation.json", DATA / "java.yaml")
     assert run("diff", *files).output.startswith(
         "### Now supported\n\n- `variable-read-write` (since Airflow 3.3)"

@@ -11,7 +11,7 @@ from airflow_handoff.capabilities.project import read_claims
 
 
 def test_release_notes_of_java() -> None:
-    """From its first generation to the next: one thing gained, two more declared."""
+    """The second version of the manifest gains one capability and declares two more."""
     old, new = (read_claims(SdkSource(DATA / name)) for name in ("java-first-generation.json", "java.yaml"))
     assert render_release_notes(old, new).splitlines() == [
         *("### Now supported", "", "- `variable-read-write` (since Airflow 3.3), unproven", ""),

@@ -24,7 +24,7 @@ def test_yaml_line_numbers() -> None:
 
 
 def test_json_line_numbers() -> None:
-    """Also where it is indented with tabs, which YAML does not allow."""
+    """Line numbers are also correct in a file that is indented with tabs, which YAML does not allow."""
     document = parse_document('{\n\t"a": {\n\t\t"b": "\\u00e9 \\/"\n\t}\n}\n', "x.json")
     assert document.data == {"a": {"b": "é /"}}
     assert document.find_line("a", "b") == 3

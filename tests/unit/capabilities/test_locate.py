@@ -69,7 +69,7 @@ def test_schema_version_is_found_in_each_kind_of_build_file(
 
 
 def test_folder_of_go_sources_is_searched(tmp_path: Path) -> None:
-    """Also below it; tests do not count."""
+    """Subfolders are searched too, and test files are ignored."""
     (tmp_path / "pkg").mkdir()
     (tmp_path / "main.go").write_text("package main\n")
     (tmp_path / "pkg" / "schema.go").write_text(GO.format("2026-06-16"))

@@ -63,7 +63,7 @@ def test_go_claims_an_unsupported_schema() -> None:
 
 
 def test_none_of_the_three_meets_its_own_must_tier() -> None:
-    """Go lacks two of the MUSTs, Java and TypeScript one; nothing else is wrong with the latter two."""
+    """Go lacks two required dimensions, and Java and TypeScript one each."""
     assert rules("go.yaml")["must-not-met"] == ["taskflow-binding", "variable-read-write"]
     assert rules("java.yaml") == {"must-not-met": ["taskflow-binding"]}
     assert rules("ts.yaml") == {"must-not-met": ["taskflow-binding"]}

@@ -38,7 +38,7 @@ def test_only_the_regions_change() -> None:
 
 
 def test_other_formats_have_markers_too() -> None:
-    """A comment of reStructuredText, and an indented one of HTML."""
+    """Markers work in reStructuredText comments and in indented HTML comments."""
     rst = rewrite_regions(
         ".. handoff:begin matrix\n.. handoff:end\n", MatrixTarget(Path("a.rst"), "rst"), section
     )

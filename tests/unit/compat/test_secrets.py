@@ -48,7 +48,7 @@ def test_secret_key_sources(tmp_path: Path, option: dict[str, str], expected: st
 
 
 def test_plain_secret_key(monkeypatch: pytest.MonkeyPatch) -> None:
-    """There is no default."""
+    """The secret key has no default value."""
     monkeypatch.delenv("AIRFLOW__HANDOFF__SECRET_KEY", raising=False)
     assert read_link_keys() == ""
     monkeypatch.setenv("AIRFLOW__HANDOFF__SECRET_KEY", "written")

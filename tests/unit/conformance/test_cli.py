@@ -20,7 +20,7 @@ def run(*arguments):
 
 
 def test_list_shows_every_case():
-    """As text and as JSON."""
+    """The cases are listed as text and as JSON."""
     assert run("list").output.splitlines()[-1] == f"{len(load_cases())} cases"
     shown = json.loads(run("list", "--only", "skipped", "--json").output)["cases"]
     names = {case["case"] for case in shown}
@@ -41,7 +41,7 @@ def test_explain_describes_case_and_task():
 
 
 def test_tasks_describes_the_target():
-    """An SDK's author starts from this list."""
+    """The command lists the tasks that an SDK's author must implement."""
     shown = json.loads(run("tasks", "--json").output)
     assert "variable_roundtrip" in shown["tasks"]
     assert shown["tiers"].keys() == shown["tasks"].keys()

@@ -28,7 +28,7 @@ from airflow_handoff.conformance.match import describe_mismatch, find_first_unme
     ],
 )
 def test_matching_values(expected, found):
-    """These values match."""
+    """Each value satisfies its matcher."""
     assert describe_mismatch(expected, found) is None
 
 

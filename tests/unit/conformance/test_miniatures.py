@@ -136,7 +136,7 @@ def test_mutant_fails_only_its_dimension(number, tried):
 
 
 def test_every_area_and_dimension_has_a_mutant():
-    """Each of them detects at least one defect."""
+    """For each area and dimension, a case detects at least one defect."""
     assert len(MINIATURES) >= 40
     assert len({miniature.what for miniature in MINIATURES}) == len(MINIATURES)
     killed = [CASES[miniature.caught_by] for miniature in MINIATURES]

@@ -110,7 +110,7 @@ def test_probe_is_optional(conform, change, expected_verdict, has_probe):
 
 
 def test_every_instruction_has_a_case():
-    """And no case uses an instruction that the description of the task lacks."""
+    """Conversely, the cases use only instructions that the task's description defines."""
     cases = [case for case in load_cases() if case.task == probe.PROBE_TASK]
     used = {case.has.xcoms[probe.INSTRUCTION_TASK]["return_value"]["do"] for case in cases}
     assert used == set(probe.INSTRUCTIONS)

@@ -68,7 +68,7 @@ def test_a_reply_has_the_shape_of_the_real_one(asked, reported):
 
 
 def test_the_startup_details_have_exactly_the_real_ones_keys():
-    """At every level that is always there."""
+    """The keys are compared at every nesting level that is always present."""
     real = read(VECTORS / "StartupDetails.json")[0].decoded[1]
     ours = build_startup_details("task")
     assert set(ours) == set(real)
@@ -79,7 +79,7 @@ def test_the_startup_details_have_exactly_the_real_ones_keys():
 
 
 def test_every_request_of_a_case_can_be_answered():
-    """No case asks for something that the stores do not know."""
+    """The simulated stores support every request that a case makes."""
     terminal = {message.__name__ for message in TERMINAL} | {"DagFileParsingResult", "SkipDownstreamTasks"}
     named = {body["type"] for case in load_cases() for body in case.expect.messages}
     assert {name for name in named - terminal if not hasattr(Stores, f"_{name}")} == set()

@@ -454,7 +454,7 @@ def test_task_that_was_cleared_while_it_was_queued(stage: Any) -> None:
 
 
 def test_rejected_start(stage: Any) -> None:
-    """A task that must not start does not start, and leaves nothing running."""
+    """If Airflow refuses the start, the task does not run and leaves no process."""
     stage.api.refuse["/run"] = (409, {"reason": "invalid_state", "previous_state": "running"})
     with pytest.raises(Exception, match="already running"):
         stage.script('say("user code"); succeed()')

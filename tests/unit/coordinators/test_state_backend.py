@@ -65,7 +65,7 @@ def test_values_are_in_the_backend(stage, files, path):
 
 
 def test_earlier_values_are_read_and_lost_ones_are_missing(stage, files):
-    """Neither is a zero."""
+    """A value from before the backend is returned, and one whose file is lost is reported as not found."""
     stage.api.state = {"earlier": {"last_id": 7}, "lost": context._wrap_external_ref(f"file://{files}/lost")}
     reads = "set_xcom([store('Get', key=key)[0] for key in ('earlier', 'lost', 'never')]); succeed()"
     earlier, lost, never = run_with_store(stage, reads).api.xcoms["return_value"]
@@ -83,7 +83,7 @@ def test_error_of_the_backend_fails_the_request(stage, files):
 
 @pytest.mark.parametrize(("ending", "is_kept"), [("succeed()", False), ("raise SystemExit(1)", True)])
 def test_clear_on_success_removes_the_values(stage, files, monkeypatch, ending, is_kept):
-    """A retry still needs them."""
+    """The values are kept while the task can still be retried."""
     monkeypatch.setenv("AIRFLOW__STATE_STORE__CLEAR_ON_SUCCESS", "True")
     run_with_store(stage, "store('Set', key='mark', value=1)", ending)
     assert [path.name for path in (files / "d/r/t/-1").iterdir()] == (["mark"] if is_kept else [])

@@ -242,7 +242,7 @@ def test_backend_that_cannot_be_imported_is_named(stage, monkeypatch):
 
 
 def test_direct_coordinator_uses_the_backend(scripted):
-    """It has no program."""
+    """A coordinator that starts no program also stores its XComs in the backend."""
 
     class Direct(DirectCoordinator):
         def run_task(self, task):

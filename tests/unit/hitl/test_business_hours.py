@@ -69,7 +69,7 @@ def test_invalid_calendars_are_rejected(wrong: dict[str, Any]) -> None:
     ],
 )
 def test_an_integer_is_read_as_an_hour(written: Any, read: str) -> None:
-    """A number is an hour."""
+    """An integer is interpreted as an hour of the day."""
     assert f"{BusinessHours(timezone='UTC', end=written).end:%H:%M:%S}" == f"{read}:00"
 
 
@@ -77,6 +77,6 @@ def test_an_integer_is_read_as_an_hour(written: Any, read: str) -> None:
     "written", [9.5, True, 25, 900, "0900", "9.30", "9am", "24:30", timedelta(hours=9), -1]
 )
 def test_other_spellings_of_a_time_are_errors(written: Any) -> None:
-    """None of them is guessed."""
+    """A time in an unsupported format raises an error instead of being guessed."""
     with pytest.raises(ValueError, match="start"):
         BusinessHours(timezone="UTC", start=written)

@@ -114,7 +114,7 @@ def test_invalid_options(options: list[object], word: str) -> None:
 
 
 def test_good_options_and_defaults_have_no_problem() -> None:
-    """Nothing is reported for a question that can be asked."""
+    """A valid question has no errors."""
     assert find_option_problems(["a", "b"]) == []
     assert find_default_problems(["a"], ["a", "b"], False) == []
     assert find_default_problems(["a", "b"], ["a", "b"], True) == []

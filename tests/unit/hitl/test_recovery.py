@@ -103,7 +103,7 @@ def test_objection_stops_the_timeout(events, state, is_stopped):
     ],
 )
 def test_objection_stops_only_the_call_that_it_may_be_for(fields, call, is_stopped):
-    """The last entry is one of 0.7.0."""
+    """The last entry has the format of release 0.7.0."""
     assessment = assess_past_events([replace(REJECTION, **fields)], CHOICE, call=call)
     assert bool(assessment.against_timeout) == is_stopped
 

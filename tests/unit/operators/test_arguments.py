@@ -85,7 +85,7 @@ def test_rendered_values_are_converted_to_strings(value: Any, read: list[str]) -
     ],
 )
 def test_assignees_accept_one_or_several_users(value: Any, read: tuple[Respondent, ...]) -> None:
-    """Mappings and ids."""
+    """Assignees can be given as mappings or as IDs."""
     assert parse_users(value) == read
 
 
@@ -110,7 +110,7 @@ def test_invalid_assignees_are_rejected(value: Any) -> None:
 
 @pytest.mark.parametrize("value", ["", "soon", timedelta(0), -1, [], "0", "²"])
 def test_invalid_timeouts_are_rejected(value: Any) -> None:
-    """A timeout is positive."""
+    """A timeout must be positive."""
     with pytest.raises(InvalidQuestion, match="response_timeout"):
         parse_duration(value)
 

@@ -510,7 +510,7 @@ def test_rejection_is_not_retried(driver: Driver) -> None:
 
 @pytest.mark.parametrize("name", ["options", "multiple"])
 def test_an_approval_has_fixed_options(name: str) -> None:
-    """As in the standard operator."""
+    """The options cannot be changed, as in the standard operator."""
     with pytest.raises(ValueError, match=name):
         ask(ApprovalOperator, **{name: True})
 
@@ -729,7 +729,7 @@ def test_dynamic_branches_are_checked_before_the_row_is_written(driver: Driver) 
     ("mapping", "word"), [({"zzz": "one"}, "not in `options`"), ({"one": 5}, "must be strings")]
 )
 def test_a_wrong_options_mapping_is_a_parse_error(mapping: dict[str, Any], word: str) -> None:
-    """As in the standard operator."""
+    """The standard operator also raises this error when the Dag is parsed."""
     with pytest.raises(ValueError, match=word):
         branch(options_mapping=mapping)
 

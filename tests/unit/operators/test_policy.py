@@ -263,7 +263,7 @@ def test_auto_approval_does_not_need_the_resolver(driver: Driver) -> None:
 
 @pytest.mark.parametrize("rule", ["{{ 500 < 100 }}", False, "", lambda context: None])
 def test_false_rule_opens_a_request(driver: Driver, rule: Any) -> None:
-    """Somebody has to decide."""
+    """If the rule is false, the task asks a user instead of approving automatically."""
     asked(driver.start(ask(approve_if=rule)))
 
 
@@ -774,7 +774,7 @@ def test_a_summary_counts_an_outcome_only_if_its_state_agrees(driver, outcome, s
 
 
 def test_summary_can_fail_and_needs_at_least_one_approval(driver: Driver) -> None:
-    """There was no approval at all."""
+    """A summary without any approval does not pass."""
     _, summary = summed(require="all", on_reject="fail")
     driver.supervisor.counts["ask"] = 0
     assert isinstance(driver.start(summary).error, HumanRejected)

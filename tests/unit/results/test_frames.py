@@ -260,7 +260,7 @@ def with_column(values):
     ],
 )
 def test_a_frame_that_cannot_be_shown_is_refused_with_the_remedy(driver, result, facts):
-    """Nobody is asked."""
+    """The task fails before the request opens."""
     problem = Approval(driver, result, **TABLE).problem
     assert all(fact in problem for fact in facts), problem
 

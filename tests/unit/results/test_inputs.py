@@ -72,7 +72,7 @@ def test_decimals_keep_their_digits(driver, correction, digits):
 
 
 def test_a_result_in_a_question_is_shown(driver):
-    """So is the result of a revision."""
+    """The result of a revision is shown too."""
     question = Question(subject="Pay?", result={"amount": 42})
     approval = Approval(driver, question, revise=lambda context, comment: Question(result={"amount": 99}))
     assert approval.shown == {"amount": 42}

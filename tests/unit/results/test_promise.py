@@ -34,13 +34,13 @@ class Taxed:
 
 
 def test_a_value_that_changes_on_each_read_is_not_asked_about(driver):
-    """119.00 would be shown, and 168.52 paid."""
+    """The approver would see 119.00, but the next task would receive 168.52."""
     problem = Approval(driver, Taxed("A", Decimal(100)), Taxed).problem
     assert all(fact in problem for fact in ("119.00", "141.61", "'amount'"))
 
 
 def test_a_correction_that_changes_on_each_read_is_refused(driver):
-    """Zero stays zero, so nothing shows before the correction that the class is unfit."""
+    """The model leaves the initial zero unchanged, so only a correction reveals the problem."""
     approval = Approval(driver, [Taxed("A", Decimal(0))], list[Taxed], **TABLE)
     refusal = approval.approve(row_changes={"A": {"amount": "100"}}).refusal
     assert all(fact in refusal for fact in ("row 'A'", "'amount'", "119.00"))
@@ -133,7 +133,7 @@ def test_a_model_may_sort_its_rows_and_recalculate_fields(driver, arguments, key
 
 
 def test_a_model_may_not_drop_a_row(driver):
-    """Nobody has excluded it."""
+    """A model must not remove a row that no approver has excluded."""
     approval = Approval(driver, Run(items=items(A=1, B=2)), Run, row_key="items.id", edit=["items.amount"])
     assert "from 2 to 1" in approval.approve(row_changes={"A": {"amount": "0"}}).refusal
 
@@ -223,7 +223,7 @@ class Discounted(BaseModel):
 
 
 def test_a_computed_field_that_would_change_downstream_is_named(driver):
-    """90 would be shown, and 100 paid."""
+    """The approver would see 90, but the next task would receive 100."""
     assert "'total'" in Approval(driver, Discounted(discount=10), Discounted).problem
 
 

@@ -86,7 +86,7 @@ def closed_reader():
     ids=["tuples", "long line", "byte order mark", "delimiter", "closed"],
 )
 def test_other_rows_are_refused_with_the_remedy(driver, rows, facts):
-    """Nobody is asked."""
+    """The task fails before the request opens."""
     problem = Approval(driver, rows, row_key="id").problem
     assert all(fact in problem for fact in facts), problem
 

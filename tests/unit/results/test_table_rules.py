@@ -47,7 +47,7 @@ def test_the_validator_of_a_row_reopens_the_request(driver):
 
 
 def test_an_empty_table_can_be_approved(driver):
-    """A day without invoices is not an error."""
+    """A table without rows is valid, as on a day without invoices."""
     approval = Approval(driver, [], list[Invoice], row_key="number", edit=["amount"], allow_exclude=True)
     approval.approve()
     assert (approval.released, approval.xcom("excluded")) == ([], [])

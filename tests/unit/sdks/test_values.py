@@ -67,5 +67,5 @@ def test_test_context(sdk):
 
 
 def test_version_matches_the_package_metadata(sdk):
-    """Bundles use the first, and the conformance evidence the second."""
+    """Bundles record ``__version__``, and the conformance evidence records the version in the metadata."""
     assert f'version = "{sdk.__version__}"' in (python_sdk_path().parent / "pyproject.toml").read_text()

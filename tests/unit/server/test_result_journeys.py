@@ -85,7 +85,7 @@ def test_a_generated_table_goes_the_whole_way(server, driver, seed):
     "name", [pytest.param(name, marks=[pytest.mark.full] * (name not in IN_CI)) for name in CORPUS]
 )
 def test_what_a_plain_task_can_pass_goes_the_whole_way(server, driver, name):
-    """Nothing in the corpus is a secret."""
+    """No value in the corpus is masked as a secret."""
     case = CORPUS[name]
     approval = Approval(driver, case.function, case.returns, **case.arguments)
     expected = pass_plainly(driver, case)

@@ -36,12 +36,12 @@ def test_link_format() -> None:
 
 
 def test_an_unmapped_task_has_no_mapped_route_and_no_query() -> None:
-    """Nothing to preselect means a clean address."""
+    """Without values to preselect, the URL has no query string."""
     assert url("http://localhost:8080").endswith("/tasks/group.ask/required_actions")
 
 
 def test_query_and_fragment_of_the_base_are_dropped() -> None:
-    """Only scheme, host and path of the base are of use."""
+    """Only the scheme, host and path of the base URL are used."""
     assert url("https://host/a?x=1#y") == url("https://host/a/")
 
 

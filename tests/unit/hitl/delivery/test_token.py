@@ -50,7 +50,7 @@ def test_claim_round_trips() -> None:
 
 
 def test_token_is_url_safe() -> None:
-    """Nothing in it has to be encoded."""
+    """The token needs no percent-encoding."""
     assert set(KEYS.sign_claim(claim(option="a b/ü"))) <= set(string.ascii_letters + string.digits + "-_.")
 
 

@@ -63,7 +63,7 @@ def test_deciders_are_described_from_the_rules(rules, expected):
 
 
 def test_role_is_not_taken_for_a_required_user():
-    """Two of its members would do."""
+    """Any two members of the role can approve."""
     rules = Rules(required_approvals=2, first=users("ada role:finance"))
     assert describe_deciders(rules, collectives=users("role:finance")) == "2 of ada or role:finance"
 

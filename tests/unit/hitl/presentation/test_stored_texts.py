@@ -20,7 +20,7 @@ def test_sums_are_stored_exactly():
 
 @pytest.mark.parametrize("text", [None, "{", serialize_sums(SUMS).replace('"version":1', '"version":2')])
 def test_missing_damaged_and_newer_sums_are_not_shown(text):
-    """Requests of 0.7 have none."""
+    """Requests that release 0.7 stored have no sums."""
     assert parse_sums(text) == ()
 
 

@@ -200,12 +200,12 @@ async def test_audit_pagination(api, dag_id):
     ],
 )
 async def test_malformed_paths_are_client_errors(api, path, status):
-    """Never a 500."""
+    """A malformed path never causes a 500 response."""
     assert (await api.call("GET", path)).status_code == status
 
 
 async def test_openapi_has_examples_and_every_status(api):
-    """The description that clients are written against."""
+    """Clients are written against this OpenAPI document, so it must be complete."""
     document = (await api.call("GET", "/handoff/openapi.json", user=None)).json()
     post = document["paths"]["/v1/runs/{run_id}/approve/{approval_key}"]["post"]
     assert {"200", "400", "401", "403", "404", "409", "413", "415", "425"} <= set(post["responses"])

@@ -65,7 +65,7 @@ async def _run(app, scope) -> list[dict]:
     ],
 )
 async def test_everything_else_passes_byte_for_byte(method, path):
-    """The same scope, the same channels, the same messages."""
+    """The application receives the original ASGI scope, channels and messages."""
     bare, behind = Recorder(), Recorder()
     guard = HandoffMiddleware(behind)
     guard._on = True
@@ -79,7 +79,7 @@ async def test_everything_else_passes_byte_for_byte(method, path):
 
 @pytest.mark.asyncio
 async def test_websockets_and_lifespan_pass():
-    """They have no method and no answer."""
+    """These ASGI scopes have no HTTP method, and cannot contain an answer."""
     behind = Recorder()
     for kind in ("websocket", "lifespan"):
         await HandoffMiddleware(behind)({"type": kind}, _receive, None)

@@ -91,7 +91,7 @@ async def test_the_question_is_updated_before_the_response(api, dag_id):
 
 
 async def test_a_question_that_airflow_replaces_is_left_to_it(api, dag_id, monkeypatch):
-    """Neither row nor response is touched."""
+    """The middleware changes neither the row nor the response."""
     monkeypatch.setattr(refresh, "HAS_REPLACED_QUESTIONS", True)
     ti_id = rows.add_task(dag_id, "run", "gate", state="running", age=500)
     sent = await _upsert(Upsert(), ti_id, NEW)
@@ -116,7 +116,7 @@ async def test_response_reports_whether_server_resumes_task(api, dag_id, monkeyp
 
 
 async def test_unauthorized_upsert_changes_nothing(api, dag_id):
-    """The task's token did not authorise it."""
+    """The task's token does not authorize the call."""
     ti_id = rows.add_task(dag_id, "run", "gate", state="running")
     sent = await _upsert(Upsert(403, {"detail": "no"}), ti_id, NEW)
     assert sent[0]["status"] == 403

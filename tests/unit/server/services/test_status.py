@@ -57,7 +57,7 @@ def test_resuming_task_may_suspend_again(state):
 
 @pytest.mark.parametrize("state", [None, "scheduled", "queued", "running", "up_for_retry", "restarting"])
 def test_a_row_of_an_earlier_attempt_is_not_asked_yet(state):
-    """A clear or a retry has taken the resume kwargs; the row is older than the new attempt."""
+    """A clear or a retry has removed the resume kwargs, and the row predates the new attempt."""
     cleared = replace(SUSPENDED, state=state, next_kwargs=None, queued_at=ago(10))
     assert StoredRequest.from_record(cleared).status is RequestStatus.NOT_ASKED
 
@@ -71,12 +71,12 @@ def test_a_row_of_this_attempt_is_there_and_the_task_still_runs():
 
 @pytest.mark.parametrize("state", ["success", "failed", "skipped", "upstream_failed", "removed"])
 def test_finished_task_is_closed(state):
-    """Marked by hand, timed out or decided."""
+    """The task was marked manually, has timed out, or was decided."""
     assert StoredRequest.from_record(replace(SUSPENDED, state=state)).status is RequestStatus.OVER
 
 
 def test_without_a_row_nothing_was_asked():
-    """The notifiers may be running."""
+    """The row does not exist yet while the notifiers run."""
     assert (
         StoredRequest.from_record(replace(SUSPENDED, state="running", row=None)).status
         is RequestStatus.NOT_ASKED
@@ -112,7 +112,7 @@ def test_resume_delay_waits_for_scheduler():
 
 @pytest.mark.parametrize("seen", [None, ago(31)])
 def test_a_scheduler_that_is_gone_is_not_waited_for(seen):
-    """Its successor knows nothing of the old process."""
+    """The scheduler that replaces it does not track the old process."""
     old = replace(SUSPENDED, updated_at=ago(20), scheduler_seen_at=seen)
     assert StoredRequest.from_record(old).compute_resume_wait(NOW, SETTLE) == 0.0
 

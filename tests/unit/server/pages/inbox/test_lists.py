@@ -260,7 +260,7 @@ async def test_bulk_answer_requires_csrf_token(api: Api, dag_id: str) -> None:
 
 
 async def test_history_lists_respondents(api: Api, dag_id: str) -> None:
-    """The latest first."""
+    """The most recent answer is listed first."""
     for name in ("first", "second"):
         ask(dag_id, name)
         assert (await api.patch(dag_id, name, ["Approve"])).status_code == 200

@@ -223,7 +223,7 @@ async def test_csrf_protection(api: Api, dag_id: str) -> None:
 
 @pytest.mark.asyncio
 async def test_user_who_cannot_answer_gets_the_reason_instead_of_buttons(api: Api, dag_id: str) -> None:
-    """A viewer, and somebody who is not assigned."""
+    """This applies to a viewer and to a user who is not assigned."""
     rows.add_task(
         dag_id, "run", "ask", asked=rows.build_question(assigned_users=(Respondent.from_value("bob"),))
     )
@@ -448,7 +448,7 @@ async def test_invalid_links_are_rate_limited(api: Api, dag_id: str) -> None:
 async def test_without_a_key_there_are_no_links(
     api: Api, dag_id: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """404, and where to answer instead."""
+    """The response is a 404 that says where to answer instead."""
     from airflow_handoff.server.pages import link
 
     ti_id, digest = linked(dag_id)

@@ -51,7 +51,7 @@ def summed(columns, schemas=None, patch=None, **arguments):
     ["id", "customer_id", "accountNo", "tax_rate", "vat %", "unit_price", "latitude", "cost_center", "year"],
 )
 def test_ids_and_rates_are_not_summed(name):
-    """Even if they are decimals with two places."""
+    """They are not summed even if they are decimals with two places."""
     assert summed({name: ["1.10", "2.20"]}, {name: DECIMAL}) == {}
 
 
@@ -83,7 +83,7 @@ def test_currencies_are_never_added_up(name, cells, expected, sum_columns):
 
 
 def test_two_currency_columns_need_the_authors_choice():
-    """So does an amount that is in another currency than its row."""
+    """The author must also choose if an amount is in another currency than its row."""
     columns = {"amount": [1, 2], "sold_in": ["EUR", "EUR"], "paid_in": ["CHF", "USD"]}
     assert summed(columns) == {}
     assert summed(columns, sum_by="sold_in") == {"Amount": ["3 EUR"]}
@@ -97,7 +97,7 @@ def test_automatic_sums_need_a_row_key():
 
 
 def test_sum_by_does_not_merge_currencies():
-    """The supplier does not read as a unit."""
+    """The supplier's name is not displayed as if it were a unit."""
     columns = {"amount": [100, 100], "supplier": ["Holm", "Holm"], "currency": ["EUR", "JPY"]}
     assert summed(columns, sum_by="supplier") == {
         "Amount": ["100 EUR where Supplier is Holm", "100 JPY where Supplier is Holm"]
@@ -114,7 +114,7 @@ def test_sum_by_does_not_merge_currencies():
     ],
 )
 def test_a_currency_follows_only_an_amount_that_is_in_it(name, expected):
-    """The others may be in euros or in pieces."""
+    """Other columns may be in another currency, or may be quantities."""
     assert list(summed({name: [6], "currency": ["JPY"]}, sum_columns=(name,)).values()) == [[expected]]
 
 
@@ -145,7 +145,7 @@ def test_a_masked_currency_or_an_unknown_amount_withholds_the_sum():
 
 
 def test_one_coincidence_does_not_withhold_a_sum():
-    """Total is also the name of a company."""
+    """One row is named Total, which can also be the name of a company."""
     assert summed({"amount": [100, 200, 300]}) == {"Amount": ["600"]}
     assert summed({"name": ["Total", "Shell"], "amount": [1, 2]}, key="name") == {"Amount": ["3"]}
     assert summed({"amount": ["1.250", "0.125"]}) == {"Amount": ["1.375"]}
@@ -181,7 +181,7 @@ def test_the_cache_is_bounded_and_does_not_hide_a_missing_file(monkeypatch):
 
 
 def test_a_set_of_rows_is_read_back_within_the_table():
-    """A form can send anything."""
+    """The submitted positions are untrusted, and may be outside of the table."""
     assert rowsets.decode_positions(rowsets.encode_positions([19_999, 0, 8]), 20_000) == [0, 8, 19_999]
     assert rowsets.decode_positions(rowsets.encode_positions([2, 3, 10**6]), 3) == [2]
     assert rowsets.decode_positions("nö set", 3) == []

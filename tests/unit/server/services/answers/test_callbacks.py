@@ -222,7 +222,7 @@ async def test_a_message_is_one_line_of_text(api: Api, dag_id: str) -> None:
 
 
 async def test_a_replay_to_the_first_mapped_instance_does_nothing(api: Api, dag_id: str) -> None:
-    """Its index is 0, which is not the same as none."""
+    """Map index 0 must not be treated as an unmapped task."""
     wait_for_callback(dag_id, map_index=0)
     body = {"status": "progress", "message": "half way"}
     found = [await post(api, dag_id, body, map_index=0, once="half") for _ in range(2)]

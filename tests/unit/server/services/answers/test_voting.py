@@ -336,7 +336,7 @@ async def test_concurrent_votes_both_count(api, dag_id):
 
 
 async def test_after_the_last_vote_the_request_is_answered(api, dag_id):
-    """Then a further answer is a 409 at once, as without a policy."""
+    """A further answer immediately gets 409, as it does without a policy."""
     ask(dag_id, ALICE, BOB, required_approvals=1)
     assert (await api.approve(dag_id, "gate", user="alice")).status_code == 200
     late = await api.approve(dag_id, "gate", user="bob")

@@ -89,7 +89,7 @@ async def test_signed_user_must_be_assigned(api: Api, dag_id: str) -> None:
 @pytest.mark.asyncio
 @pytest.mark.parametrize("wrong", [{"ti_id": "another"}, {"digest": "another"}])
 async def test_another_question_is_not_answered(api: Api, dag_id: str, wrong: dict[str, str]) -> None:
-    """A link of another attempt, or of another wording."""
+    """The link belongs to another attempt, or to a question with different wording."""
     rows.add_task(dag_id, "run", "ask")
     with pytest.raises(ApiError) as refused:
         await answer(dag_id, **wrong)
