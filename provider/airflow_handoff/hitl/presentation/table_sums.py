@@ -13,6 +13,8 @@ from airflow_handoff.hitl.fields.numbers import format_number
 
 #: Further groups of a column are only counted.
 MAX_GROUPS = 6
+#: The same for groups that have a description, such as ``where Supplier is Holm``.
+MAX_DESCRIBED_GROUPS = 2
 
 
 class TableSum(msgspec.Struct, frozen=True):

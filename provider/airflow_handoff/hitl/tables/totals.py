@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from airflow_handoff.hitl.presentation.table_sums import MAX_GROUPS, TableSum
+from airflow_handoff.hitl.presentation.table_sums import MAX_DESCRIBED_GROUPS, MAX_GROUPS, TableSum
 from airflow_handoff.hitl.presentation.text import build_natural_sort_key
 from airflow_handoff.hitl.tables.amounts import plan_sums
 from airflow_handoff.hitl.tables.review import Review, Row
@@ -19,13 +19,14 @@ def sum_released_table(review: Review) -> list[TableSum]:
     for column in columns:
         _, by_group, skipped = sum_column(column, review.released.values())
         amounts = [(by_group[group], text) for group, text in describe_groups(by_group, review.labels)]
+        limit = MAX_DESCRIBED_GROUPS if any(group.cells for group in by_group) else MAX_GROUPS
         if amounts or skipped:
             table_sums.append(
                 TableSum(
                     review.labels[column.name],
-                    tuple(amounts[:MAX_GROUPS]),
+                    tuple(amounts[:limit]),
                     places[column.name],
-                    omitted=len(amounts[MAX_GROUPS:]),
+                    omitted=len(amounts[limit:]),
                     note=describe_skipped(skipped),
                 )
             )

@@ -8,8 +8,10 @@ import pytest
 
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.files import File
+from airflow_handoff.hitl.presentation.table_sums import describe_sums
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables.review import Patch, Review
+from airflow_handoff.hitl.tables.totals import sum_released_table
 from airflow_handoff.server.pages.table import index, rowsets, sums
 
 DECIMAL = {"type": "string", "format": "decimal"}
@@ -94,6 +96,20 @@ def test_automatic_sums_need_a_row_key():
     """The rows of other tables may be statistics."""
     assert summed({"amount": [1, 2]}, key=None) == {}
     assert summed({"amount": [1, 2]}, key=None, sum_columns=("amount",)) == {"Amount": ["3"]}
+
+
+@pytest.mark.parametrize(
+    ("sum_by", "expected"),
+    [
+        (None, "Amount: 3 CHF; 1 EUR; 2 JPY"),
+        ("supplier", "Amount: 3 CHF where Supplier is Lind; 1 EUR where Supplier is Holm; and 1 more"),
+    ],
+)
+def test_a_list_has_few_sums_with_descriptions(sum_by, expected):
+    columns = {"amount": [1, 2, 3], "supplier": ["Holm", "Berg", "Lind"], "currency": ["EUR", "JPY", "CHF"]}
+    table, content = table_of({"row": [1, 2, 3], **columns}, key="row", sum_by=sum_by)
+    stored_sums = sum_released_table(Review.load(table, lambda _file: content))
+    assert describe_sums(stored_sums, Formats("en")) == [expected]
 
 
 def test_sum_by_does_not_merge_currencies():
