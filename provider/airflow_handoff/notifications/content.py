@@ -219,7 +219,7 @@ def _describe_closing(state: RequestState, event: Mapping[str, Any]) -> Announce
         case "timed_out":
             return "Timed out", ("This request timed out.",)
         case "cancelled":
-            text = "This request is obsolete because its task was cleared or failed."
+            text = "The earlier request of this task is obsolete, because the task was cleared or failed."
             return "Cancelled", (f"{text} Any new request is sent separately.",)
     return None
 
