@@ -86,6 +86,8 @@ def list_edits(nodes, node):
         insert_before: not node.expand,
         insert_beside: not node.expand,
         remove: is_inner and not node.expand and node.kind not in BRANCHES,
+        # After a clear, a group within a mapped group can make Airflow 3.4 raise ReferenceError by itself.
+        move_into_group: not node.group,
         change_trigger_rule: node.parents and not node.is_mapped,
         change_question: node.asks and "body" not in node.expand and not node.model,
         change_model: node.model == "plain",
