@@ -461,7 +461,7 @@ def test_output_has_only_findings(monkeypatch, recwarn):
 
 def test_documented_codes_exist():
     """The codes of findings are public, so every documented one must still be in the source."""
-    rows = re.findall(r"^\| (`.*?) \|", (ROOT / "docs/operations/doctor.md").read_text(), re.MULTILINE)
+    rows = re.findall(r"^\| (`.*?) \|", (ROOT / "docs/reference/doctor.md").read_text(), re.MULTILINE)
     source = "".join(path.read_text() for path in (ROOT / "provider/airflow_handoff/doctor").glob("*.py"))
     assert rows
     assert [code for code in re.findall(r"`(.*?)`", "".join(rows)) if f'"{code}"' not in source] == []
