@@ -82,10 +82,13 @@ def load(recorded: dict[str, Any], url: str) -> None:
         revision = connection.exec_driver_sql("SELECT version_num FROM alembic_version").scalar()
         assert revision == recorded["revision"], f"the rows are of Airflow {recorded['airflow']}"
         for table, rows in recorded["tables"].items():  # parents first
+            # A column that only some rows have is null in the others, and must not get its default.
+            names = list(dict.fromkeys(name for row in rows for name in row))
+            columns = ", ".join(f'"{name}"' for name in names)
+            statement = f'INSERT INTO "{table}" ({columns}) VALUES ({", ".join([mark] * len(names))})'
             for row in rows:
-                columns = ", ".join(f'"{name}"' for name in row)
-                statement = f'INSERT INTO "{table}" ({columns}) VALUES ({", ".join([mark] * len(row))})'
-                values = (base64.b64decode(v["base64"]) if isinstance(v, dict) else v for v in row.values())
+                cells = (row.get(name) for name in names)
+                values = (base64.b64decode(v["base64"]) if isinstance(v, dict) else v for v in cells)
                 connection.exec_driver_sql(statement, tuple(values))
             if mark == "%s" and str(rows[0].get("id", "")).isdigit():  # new rows are numbered after these
                 of = f"pg_get_serial_sequence('{table}', 'id')"

@@ -24,6 +24,7 @@ from airflow_handoff.hitl.delivery.token import LinkKeys
 from airflow_handoff.hitl.presentation.result import ENGLISH, render_result
 from airflow_handoff.hitl.question import Answer, Vote
 from airflow_handoff.hitl.state import InvalidAnswer, RequestState
+from airflow_handoff.hitl.task_rules import TaskRules
 from airflow_handoff.operators import callback
 from airflow_handoff.operators.conversation import AskedAnswer
 from airflow_handoff.server.models import AuditEntry
@@ -95,6 +96,24 @@ def test_states_of_waiting_tasks(rows: Rows) -> None:
         state = RequestState.from_kwargs({"handoff": stored})
         assert state is not None
         assert not list(lost(stored, state.to_kwargs()["handoff"], task_id))
+
+
+def test_states_of_0_7_0() -> None:
+    """They add the task's rules, the times of reminders and version 2 of a conversation."""
+    rows = json.loads((FIXTURES / "0.7.0.json").read_text())["tables"]["task_instance"]
+    found = {(row["dag_id"], row["task_id"]): plain(row.get("next_kwargs")) or {} for row in rows}
+    states = {key: kwargs["handoff"] for key, kwargs in found.items() if "handoff" in kwargs}
+    for stored in states.values():
+        state = RequestState.from_kwargs({"handoff": stored})
+        assert state is not None
+        assert not list(lost(stored, state.to_kwargs()["handoff"]))
+    assert states["reminder", "reminded"]["reminded_at"]
+    rules = states["results", "table"]["routing"]
+    assert json.loads(TaskRules.parse(rules).serialize()) == json.loads(rules)
+    conversation = {
+        name: value for name, value in found["conversation", "settle"].items() if name != "handoff"
+    }
+    assert not list(lost(conversation, replay.serialize_progress(replay.parse_progress(conversation))))
 
 
 def test_other_resume_kwargs(rows: Rows) -> None:

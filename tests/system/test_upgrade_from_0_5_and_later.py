@@ -1,0 +1,166 @@
+"""The requests, drafts, links and programs of release 0.5.0 and later are finished by the current code."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.system.browser import Browser
+from tests.system.pages import log_in
+from tests.system.restored import answer_by_link, database, store_draft, unpause
+from tests.system.table_steps import arrive
+from tests.upgrade_fixtures.v0_3_0.record import approve
+from tests.upgrade_fixtures.v0_5_0.record import TABLE_PAGE
+from tests.upgrade_fixtures.v0_7_0.record import (
+    build_stack,
+    decide_invoice,
+    is_reminder_shown,
+    wait_for_question,
+)
+
+pytestmark = pytest.mark.journey
+
+EARLIER_RELEASES = [pytest.param(release, marks=pytest.mark.full) for release in ("0.6.0", "0.5.0")]
+#: What Ada decides about the invoices of each conversation.
+DECISIONS = {"A": "Approve", "B": "Reject", "C": "Approve"}
+
+
+@pytest.fixture(scope="module", params=["0.7.0", *EARLIER_RELEASES])
+def release(request):
+    """The version that recorded the requests. CI has the latest one."""
+    return request.param
+
+
+@pytest.fixture(scope="module")
+def upgraded(release, tmp_path_factory):
+    """Airflow with the current code on the recorded database. Only the Dag ``results`` is unpaused."""
+    folder = tmp_path_factory.mktemp("upgrade")
+    with database(release, folder) as url, build_stack(folder, url) as stack:
+        stack.wait_dag("results")
+        unpause(stack, "results")
+        yield stack
+
+
+def resume_run(stack, dag_id):
+    """Unpause a Dag, or skip the test if the release has recorded no run of it."""
+    stack.wait_dag(dag_id)
+    if not stack.get(f"dags/{dag_id}/dagRuns")["dag_runs"]:
+        pytest.skip(f"This fixture has no run of {dag_id}.")
+    unpause(stack, dag_id)
+
+
+def wait_for_retry(stack, task_id):
+    """Return the result of a task of the Dag ``retries``, which its second attempt must produce."""
+    instances = stack.wait_tasks("retries", "open", {task_id: "success"}, timeout=300)
+    assert instances[task_id]["try_number"] == 2
+    return stack.xcom("retries", "open", task_id)
+
+
+def approve_and_describe(stack, task_id):
+    """Cast the second vote, and return what the downstream task received."""
+    approve(stack, task_id, "grace")
+    stack.wait_tasks("results", "open", {f"describe_{task_id}": "success"}, timeout=300)
+    return stack.xcom("results", "open", f"describe_{task_id}")
+
+
+@pytest.mark.needs("chromium", "chromedriver")
+def test_table_keeps_its_draft_other_fields_and_first_vote(upgraded, release):
+    """Ada had corrected A and excluded C. Grace's changes to A and B are restored, but not sent."""
+    with Browser() as browser:
+        log_in(browser, upgraded, "grace")
+        store_draft(browser, "v" + release.replace(".", "_"))
+        browser.open(upgraded.url + TABLE_PAGE)
+        arrive(browser, "Your unsent changes were restored")
+        form = browser.run("return Object.fromEntries(new FormData(document.forms.answer))")
+        sha256 = browser.run("return document.querySelector('.files [title]').title")
+    assert form["c-1-0"] == "1,234.50"
+    assert [name for name in form if name.startswith("x-")] == ["x-0", "x-2"]
+    other_fields = upgraded.client("grace").get(
+        f"/handoff/v1/dags/results/runs/open/requests/table/files/{sha256}"
+    )
+    assert other_fields.json()["values"] == {"contract": "x" * 210_000}
+    assert approve_and_describe(upgraded, "table") == ["A 99.95", "B 80.00", 210_000]
+
+
+def test_retry_recovers_both_votes(upgraded):
+    """The retry computes the same digest."""
+    assert approve_and_describe(upgraded, "table_retried") == ["A 99.95", "B 80.00", 10]
+    assert upgraded.task_instance("results", "open", "table_retried")["try_number"] == 2
+
+
+def test_summary_counts_an_earlier_approval_and_one_by_an_earlier_link(upgraded):
+    """Ada had approved the desks, and has a link for the chairs."""
+    link = upgraded.xcom("results", "open", "linked", "link")
+    assert answer_by_link(upgraded, link, "Approve").status_code == 200
+    upgraded.wait_tasks("results", "open", {"pay_summary": "success"}, timeout=300)
+    assert upgraded.xcom("results", "open", "summary")["approved"] == 2
+
+
+def test_once_is_not_repeated(upgraded):
+    """Its result is in the task state store."""
+    assert upgraded.answer("results", "open", "charged", "yes", user="ada").status_code == 200
+    upgraded.wait_tasks("results", "open", {"charged": "success"}, timeout=300)
+    assert upgraded.xcom("results", "open", "charged") == ["before the upgrade", "yes"]
+
+
+def test_rejection_counts_for_a_task_that_a_reminder_had_woken(upgraded):
+    """The Dag was paused, so the task is still scheduled."""
+    assert upgraded.task_instance("woken", "open", "reminded")["state"] == "scheduled"
+    assert upgraded.answer("woken", "open", "reminded", "Reject", user="ada").status_code == 200
+    unpause(upgraded, "woken")
+    upgraded.wait_tasks("woken", "open", {"reminded": "success", "pay": "skipped"}, timeout=300)
+
+
+@pytest.mark.parametrize("dag_id", ["conversation", "program"])
+def test_conversation_keeps_its_list_and_first_answer(upgraded, dag_id):
+    """Ada had approved A, and B was open. The program's bundle is the recorded one."""
+    resume_run(upgraded, dag_id)
+    decide_invoice(upgraded, dag_id, "B", "Reject")
+    decide_invoice(upgraded, dag_id, "C", "Approve")
+    upgraded.wait_tasks(dag_id, "open", {"settle": "success"}, timeout=300)
+    assert upgraded.xcom(dag_id, "open", "settle") == DECISIONS
+
+
+def test_rejection_stands_although_the_rule_has_become_true(upgraded):
+    """Ada had rejected, and the task had failed before it read her answer."""
+    resume_run(upgraded, "retries")
+    assert wait_for_retry(upgraded, "rejected")["chosen_options"] == ["Reject"]
+    upgraded.wait_tasks("retries", "open", {"deploy": "skipped"})
+
+
+def test_correction_stands_although_the_rule_has_become_true(upgraded):
+    """Ada had corrected 100 to 60."""
+    resume_run(upgraded, "retries")
+    assert wait_for_retry(upgraded, "corrected") == {"amount": 60}
+
+
+def test_table_needs_its_second_vote_although_the_rule_has_become_true(upgraded):
+    """Ada had corrected A and excluded C."""
+    resume_run(upgraded, "retries")
+    upgraded.wait_tasks("retries", "open", {"table": upgraded.suspended_state}, timeout=300)
+    upgraded.answer("retries", "open", "table", "Approve", user="grace").raise_for_status()
+    upgraded.wait_tasks("retries", "open", {"describe": "success"}, timeout=300)
+    assert upgraded.xcom("retries", "open", "describe") == ["A 99.95", "B 80.00"]
+
+
+def test_retry_of_a_conversation_asks_only_the_last_question(upgraded):
+    """Ada had approved A and rejected B."""
+    resume_run(upgraded, "retries")
+    decide_invoice(upgraded, "retries", "C", "Approve")
+    assert wait_for_retry(upgraded, "settle") == DECISIONS
+
+
+def test_retry_of_a_program_asks_again(upgraded):
+    """Ada had chosen red, but a program recovers no answers. Its bundle is the recorded archive."""
+    resume_run(upgraded, "retries")
+    wait_for_question(upgraded, "retries", "program")
+    upgraded.answer("retries", "open", "program", "blue", user="ada").raise_for_status()
+    assert wait_for_retry(upgraded, "program") == "blue"
+
+
+def test_timeline_keeps_a_reminder(upgraded):
+    """The finished task copies its time from the recorded state to the outcome."""
+    resume_run(upgraded, "reminder")
+    assert is_reminder_shown(upgraded)
+    upgraded.answer("reminder", "open", "reminded", "Approve", user="ada").raise_for_status()
+    assert upgraded.wait_run("reminder", "open") == "success"
+    assert is_reminder_shown(upgraded)
