@@ -40,7 +40,12 @@ def shorten_text(text: str, limit: int = 300) -> str:
     return text if len(text) <= limit else f"{text[:limit]}..."
 
 
-def format_actor(name: str | None, on_behalf_of: str | None) -> str:
-    """Return text such as ``carl for ada``. An unknown user is called ``somebody``."""
+def format_actor(name: str | None, on_behalf_of: str | None, *, in_list: bool = False) -> str:
+    """Return text such as ``carl for ada``. An unknown user is called ``somebody``.
+
+    :param in_list: Whether other names may follow, for whom the user would seem to have acted too.
+    """
     name = name or "somebody"
+    if on_behalf_of and in_list:
+        return f"{name} (for {on_behalf_of})"
     return f"{name} for {on_behalf_of}" if on_behalf_of else name

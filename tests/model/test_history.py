@@ -41,7 +41,7 @@ def test_lists_name_delegates_and_the_reader(airflow):
     run = Run(airflow, QUORUM, subject="Pay " + "invoice 17, " * 400)
     run.delegate("cleo", "dan")
     run.approve("dan", "bob")
-    approved = "Approved by Dan Example for Cleo Example and"
+    approved = "Approved by Dan Example (for Cleo Example) and"
     (mine,), (closed,) = (
         read_list_rows(run, "inbox", "rita", view="asked"),
         read_list_rows(run, user="bob", approver="cleo"),

@@ -201,11 +201,11 @@ def _include_own_corrections(state: RequestState, vote: Vote) -> Vote:
     )
 
 
-def name_voter(vote: Vote, format_name: Callable[[str], str] = str) -> str:
+def name_voter(vote: Vote, format_name: Callable[[str], str] = str, *, in_list: bool = False) -> str:
     """Name the user who voted, and the delegator if they voted as a delegate."""
     name = format_name(vote.respondent.name) if vote.respondent else None
     delegator = format_name(vote.on_behalf_of.name) if vote.on_behalf_of else None
-    return format_actor(name, delegator)
+    return format_actor(name, delegator, in_list=in_list)
 
 
 def _describe_changes(state: RequestState, vote: Vote) -> str:

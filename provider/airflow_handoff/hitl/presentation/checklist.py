@@ -290,8 +290,8 @@ def _describe_line(checklist: Checklist, line: Line, format_name: NameFormatter)
 
 
 def describe_votes(votes: Sequence[Vote], format_name: NameFormatter = str) -> str:
-    """Return a sentence for votes that agree, such as ``bob and carl for ada approved.``"""
-    names = join_with_and([name_voter(vote, format_name) for vote in votes])
+    """Return a sentence for votes that agree, such as ``bob and carl (for ada) approved.``"""
+    names = join_with_and([name_voter(vote, format_name, in_list=len(votes) > 1) for vote in votes])
     return capitalize_you(f"{names} {votes[0].verb}.")
 
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import NamedTuple
 
-from airflow_handoff._text import capitalize_first
+from airflow_handoff._text import capitalize_first, format_actor
 from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.presentation.checklist import NameFormatter, capitalize_you
 from airflow_handoff.hitl.question import APPROVE, REJECT, Answer, Vote
@@ -67,10 +67,10 @@ class Reply(NamedTuple):
     at: datetime | None = None
     on_behalf_of: str | None = None
 
-    def format_user(self, format_name: NameFormatter) -> str:
+    def format_user(self, format_name: NameFormatter, *, in_list: bool = False) -> str:
         """Name the user and their delegator."""
-        name = format_name(self.name)
-        return f"{name} for {format_name(self.on_behalf_of)}" if self.on_behalf_of else name
+        delegator = format_name(self.on_behalf_of) if self.on_behalf_of else None
+        return format_actor(format_name(self.name), delegator, in_list=in_list)
 
 
 class Ending(NamedTuple):
@@ -193,7 +193,8 @@ def name_deciders(ending: Ending, format_name: NameFormatter = str) -> str:
     if ending.timedout or not ending.replies or ending.replies[-1].options != ending.options:
         return ""
     agreeing_replies = [reply for reply in ending.replies if reply.options == ending.options]
-    return join_with_and([reply.format_user(format_name) for reply in agreeing_replies])
+    in_list = len(agreeing_replies) > 1
+    return join_with_and([reply.format_user(format_name, in_list=in_list) for reply in agreeing_replies])
 
 
 def summarize_ending(ending: Ending) -> str:
