@@ -59,7 +59,7 @@ def test_closed_request_keeps_its_votes(airflow, suffix):
 def test_vote_that_the_task_refuses_is_marked_at_once(airflow, monkeypatch):
     run = Run(airflow, QUORUM)
     monkeypatch.setattr(
-        "airflow_handoff._request.runner.RequestRunner._find_answer_errors", lambda *_: ["No."]
+        "airflow_handoff._request.runner.RequestRunner.find_answer_errors", lambda *_: ["No."]
     )
     vote(run, "ada")
     assert [("not counted" in one, "invalid" in one) for one in events(page(run))] == [
@@ -88,7 +88,8 @@ def test_status_names_only_the_missing_group(airflow):
     run = Run(airflow, APPROVAL, assigned_users=None, groups=groups)
     for user in ("ada", "dan"):
         vote(run, user)
-        assert "Waiting for Cleo Example, 1 of 2" in page(run)
+        awaited = re.findall(r"(\w+ \d of \d)\W+Waiting for ([^.]+)", strip_markup(page(run)))
+        assert awaited == [("Legal 0 of 1", "Cleo Example")]
     taken = run.ok("cleo", "POST", f"{run.handoff_path}/approve/ask", approved=True)
     assert taken["progress"].startswith("2 of 2")
     run.advance()
