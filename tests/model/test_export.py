@@ -216,10 +216,9 @@ def test_download_has_the_requests_of_the_page(airflow, monkeypatch):
             run.ok(user, "POST", path, approved=True, data={"amount": amount})
     run.advance()
     for is_deleted in (False, True):
-        # Only the body of an existing request mentions the amount before the correction.
         searches = [
             ({}, "SSTT"),
-            ({"text": "12005"}, "SS" if is_deleted else "SSTT"),
+            ({"text": "12005"}, "SS"),  # The search covers the values after a correction.
             ({"approver": "cleo"}, "TT"),
         ]
         for query, runs in [*searches, ({"approver": "ada ex"}, "SS"), ({"approver": "dan"}, "")]:

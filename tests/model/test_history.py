@@ -66,7 +66,7 @@ def test_rejection_does_not_hide_earlier_approval(airflow):
     run.advance()
     (row,) = read_list_rows(run)
     assert "Rejected by Bob Example" in row
-    assert "(ada) approved" in row
+    assert "Ada Example approved" in row
 
 
 def test_record_survives_run_deletion(deleted):
@@ -75,7 +75,7 @@ def test_record_survives_run_deletion(deleted):
     history = deleted.airflow.call("admin", "GET", "/handoff/history", params={"dag": deleted.dag_id})
     assert "requested by Rita Example" in strip_markup(history.text)
     page = strip_markup(open_request_page(deleted).text)
-    assert all(part in page for part in ("was deleted", "Invoice 17", "(ada) approved", "Quantity 3"))
+    assert all(part in page for part in ("was deleted", "Invoice 17", "Ada Example approved", "Quantity 3"))
     assert "deleted" in deleted.airflow.call(None, "GET", deleted.links("ada")[0]).text
     audit = deleted.ok("admin", "GET", f"/handoff/v1/audit?dag_id={deleted.dag_id}")
     assert [entry["question"]["subject"] for entry in audit["entries"]] == ["Pay Müller?"] * 2

@@ -57,7 +57,7 @@ def test_two_absences_are_revoked_separately(airflow):
     for first in (0, 20):
         submit(airflow, to="dan", first=day(first), last=day(first + 3))
     current, _ = re.findall(r'name="revoke" value="([^"]+)"', airflow.call("ada", "GET", PAGE).text)
-    assert "(ada)" in airflow.call("dan", "GET", PAGE).text
+    assert "Ada Example" in airflow.call("dan", "GET", PAGE).text
     assert submit(airflow, "bob", revoke=html.unescape(current)).status_code == 404
     assert submit(airflow, revoke=html.unescape(current)).status_code == 303
     assert [one["start"][:10] for one in delegations(run)] == [day(20)]

@@ -56,7 +56,7 @@ def test_the_summary_the_next_approver_and_the_finished_page_have_one_descriptio
     pending = run.open("bob").text.partition("Download")[0]
     run.approve("bob")
     finished = run.open("cleo").text.partition("Download")[0]
-    for author, text in (("You", summary.text), ("(ada)", pending), ("(ada)", finished)):
+    for author, text in (("You", summary.text), ("Ada Example", pending), ("Ada Example", finished)):
         assert f"{author} excluded 3 rows of Müller GmbH: Bank details Amount 31.50" in text
         assert f"{author} changed Due from Jan 2, 2027 to Feb 15, 2027 in 3 rows Amount 31.50" in text
         assert f"{author} changed N8, Amount: 10.50 → 105.00" in text

@@ -56,7 +56,7 @@ def test_an_approver_who_is_asked_again_sees_the_new_changes_first(airflow):
     bob.press("Approve")
     page = run.open("ada")
     for shown in (page.text, page.press("Approve").text):
-        assert shown.index("(bob) changed INV-4109") < shown.index("You changed Amount to 1.00")
+        assert shown.index("Bob Example changed INV-4109") < shown.index("You changed Amount to 1.00")
 
 
 @pytest.mark.full
@@ -67,7 +67,7 @@ def test_the_summary_names_reverted_changes_and_fixed_totals(airflow):
     run.approve("ada", excluded_rows={"INV-4100": "Fraud"})
     run.approve("bob", excluded_rows={"INV-4101": "Duplicate"})
     summary = run.open("ada").enter("INV-4102, Amount", "1").press("Approve").text
-    assert "(bob) included INV-4100 again, after an exclusion: Fraud" in summary
+    assert "Bob Example included INV-4100 again, after an exclusion: Fraud" in summary
     assert "whatever you change in the rows: Total." in summary
 
 
