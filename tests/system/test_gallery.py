@@ -144,7 +144,7 @@ def test_link_page_survives_a_reload(gallery: dict[str, Any], browser: Browser) 
 def test_times_are_those_of_the_reader(gallery: dict[str, Any], browser: Browser) -> None:
     """Deadlines and time fields use the browser's time zone."""
     browser.open(gallery["yearly"])
-    assert browser.run("return document.querySelector('.facts time').innerText").endswith("JST")
+    assert browser.run("return document.querySelector('.facts time').textContent").endswith("JST")
     assert browser.run("return document.querySelector('[name=field-4]').value") == "2026-07-02T19:00"
     office = '"Office 3"'
     press(browser, "Hold back", **{"field-2": "7", "field-7": office})
