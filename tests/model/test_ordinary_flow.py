@@ -150,7 +150,9 @@ def test_the_cli_adds_to_its_own_correction_while_that_is_counted(airflow, cli, 
     result = cli("approve", name, "--exclude", "INV-4101", "Paid")
     assert result.exit_code == 0, result.output
     airflow.advance(run.dag_id)
-    assert "admin approved with 1 row excluded and 1 row corrected" in cli("show", name).output
+    output = cli("show", name).output
+    assert "Approvals 1 of 2: admin approved." in output
+    assert re.search(r"- INV-4100, Amount: .* → 7.00\n +- INV-4101 excluded: Paid", output)
 
     body = {"options": ["Approve"], "data": {"excluded_rows": {"INV-4102": "Fraud"}}}
     assert airflow.call("bob", "POST", f"{run.api}/answer/review", json=body).status_code == 200

@@ -199,14 +199,17 @@ def test_denial_queues_the_failure_callback_and_email_and_uses_no_retry(airflow)
 
 
 @pytest.mark.full
-def test_second_denial_keeps_the_note(airflow):
+def test_second_denial_replaces_only_its_own_paragraph_of_the_note(airflow):
     run = Payments(airflow, chain)
     run.mark("prepare")
+    note = {"note": f"{run.note('pay')}\n\nAsked the supplier"}
+    airflow.call("bob", "PATCH", f"{run.path}/taskInstances/pay", json=note).raise_for_status()
     run.answer("ask", "Reject")
     run.mark("prepare")
     run.clear("pay")
-    starts = [paragraph[:21] for paragraph in run.note("pay").split("\n\n")]
-    assert (run.state("pay"), starts) == ("skipped", ["Handoff did not start"] * 2)
+    starts = sorted(paragraph[:21] for paragraph in run.note("pay").split("\n\n"))
+    assert (run.state("pay"), starts) == ("skipped", ["Asked the supplier", "Handoff did not start"])
+    assert "the decision in ask" in run.note("pay")
 
 
 @pytest.mark.parametrize("all_levels", [False, True])

@@ -120,7 +120,7 @@ def test_airflows_tab_has_a_link_and_the_rows_but_no_json(airflow):
     run.answer("review", "Approve", excluded_rows={"N0": "Paid"})
     detail = airflow.call("bob", "GET", path, headers={"sec-fetch-site": "same-origin"}).json()
     assert detail["params"] == {}
-    assert detail["body"].startswith("[Review and correct the rows]")
+    assert "\n[Review and correct the rows]" in detail["body"]
     assert not re.search(r"SHA-256|\.json|Rows:", detail["body"])
     run.answer("review", "Approve", user="bob")
     assert run.paid == [ROWS[1:]]
@@ -133,7 +133,7 @@ def test_the_terminal_offers_the_options_that_keep_earlier_corrections(airflow, 
     present.print_request_details(request, "http://airflow.example")
     text = capsys.readouterr().out
     assert "Editable columns: due, amount\n  --exclude ROW REASON" in text
-    assert ("--set" in text, text.count("0 of 2")) == (False, 1)
+    assert ("--set" in text, text.lower().count("waiting for ada")) == (False, 1)
 
 
 def test_a_frame_has_equal_decimals_and_plain_dates(airflow):
