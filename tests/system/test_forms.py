@@ -37,7 +37,7 @@ def test_invoice_is_corrected_in_german_and_approved_in_english(stack: Stack) ->
             browser.open(page_of(run, "review"))
             browser.until("the local time", lambda zone=zone: zone in browser.text())
             assert browser.run(f"return {PRICE}.value") == shown
-            assert "due in 4 hours" in browser.text(), "the Dag run times out first"
+            assert "Due in 4 hours" in browser.text(), "the Dag run times out first"
             if typed:
                 browser.run(f"{PRICE}.value = arguments[0]", typed)
                 press(browser, "Approve")

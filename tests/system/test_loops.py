@@ -29,13 +29,13 @@ def test_each_iteration_is_answered_for_itself(run: Any) -> None:
             answered = handoff(run.stack, "answer", name, "Approve")
             assert answered.returncode == 0, answered.stderr
         (board,) = waiting(f"{gate}.board/iteration={number}")
+        shown = json.loads(handoff(run.stack, "show", f"{gate}.board", "--json").stdout)
+        assert (shown["request"], shown["subject"]) == (board, f"Print version {number}?")
         for user in ("alice", "bob"):
             voted = run.stack.client(user).post(
                 f"{run.route}/approve/revise.board", params={"iteration": number}, json={"approved": True}
             )
             assert (voted.status_code, voted.json().get("iteration")) == (200, number), voted.text
-        shown = json.loads(handoff(run.stack, "show", f"{gate}.board", "--json").stdout)
-        assert (shown["request"], shown["subject"]) == (board, f"Print version {number}?")
     assert run.wait_run() == "success"
     entries = json.loads(handoff(run.stack, "audit", f"{gate}.board", "--json").stdout)
     assert [(entry["iteration"], entry["who"]) for entry in entries] == [
