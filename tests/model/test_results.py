@@ -249,7 +249,8 @@ def test_line_items_can_be_edited_in_the_airflow_ui(airflow):
     """That UI edits a list as JSON only if its items have a type other than string."""
     row = Approval(airflow, INVOICE, edit=True).row(**{"sec-fetch-site": "same-origin"})
     assert row["params"]["lines"]["schema"]["items"]["type"] == "object"
-    assert "\n[Open the request page](</handoff/answer?dag_id=" in row["body"]
+    _status, link, *_ = row["body"].split("\n\n")
+    assert link.startswith("[Open the request page](</handoff/answer?dag_id=")
     assert "| Desk | 2 | 1,250.50 | 2,501.00 |" in row["body"]
 
 
