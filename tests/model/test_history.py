@@ -13,9 +13,10 @@ from sqlalchemy import select
 from tests.model.history_pages import open_request_page, read_list_rows, strip_markup
 from tests.model.reviews import Review
 from tests.model.run import Forms, Run
-from tests.model.scenarios import APPROVAL, QUORUM, TIMEOUT, Scenario
+from tests.model.scenarios import APPROVAL, QUORUM, RESULT_QUORUM, TIMEOUT, Scenario
 
 from airflow_handoff.hitl.delivery import callback
+from airflow_handoff.operators.hitl import ApprovalOperator
 
 pytestmark = pytest.mark.full
 
@@ -105,6 +106,79 @@ def test_search_finds_form_values(airflow, is_deleted):
         run.ok("rita", "DELETE", run.path)
     words = ("Söhne GmbH", "SÖHNE", "müller", "Töchter", "string", "value")
     assert [len(read_list_rows(run, text=word)) for word in words] == [1, 1, 1, 0, 0, 0]
+
+
+@pytest.mark.compat
+@pytest.mark.parametrize("scenario", [QUORUM, RESULT_QUORUM], ids=["form", "result"])
+@pytest.mark.parametrize("is_retried", [False, True])
+def test_search_finds_voters_and_corrected_values(airflow, scenario, is_retried):
+    """The quantity is corrected twice, so the row and the outcome have only its third value."""
+    run = Run(airflow, scenario)
+    run.delegate("cleo", "dan")
+    run.advance()
+    assert run.answer("ada", quantity=712005).is_success
+    run.advance()
+    assert run.answer("dan", quantity=48).is_success
+    if is_retried:
+        assert run.advance(kill_after=1)
+    run.advance()
+    found, missed = ["712005", "pay 712005", "dan", "cleo 712005"], ["712006", "absent dan", "before"]
+    expected = dict.fromkeys(found, True) | dict.fromkeys(missed, False)
+    assert {text: bool(read_list_rows(run, "inbox", "bob", text=text)) for text in expected} == expected
+    assert run.answer("bob").is_success
+    run.advance()
+    assert {text: "Approved by" in str(read_list_rows(run, text=text)) for text in expected} == expected
+
+
+@pytest.mark.compat
+def test_vote_before_a_retry_belongs_to_the_approved_request(airflow):
+    run = Run(airflow, QUORUM)
+    run.delegate("cleo", "dan")
+    run.advance()
+    assert run.answer("dan").is_success
+    assert run.advance(kill_after=1)
+    run.approve("bob")
+    for approver in ("dan", "cleo"):
+        rows = str(read_list_rows(run, approver=approver))
+        assert "Approved by Dan Example (for Cleo Example) and Bob Example" in rows
+    page = strip_markup(
+        airflow.call("admin", "GET", f"/handoff/record?dag_id={run.dag_id}&run_id=R&task_id=ask").text
+    )
+    assert "Approved by Dan Example (for Cleo Example) and Bob Example" in page
+
+
+@pytest.mark.compat
+def test_vote_before_a_clear_does_not_belong_to_the_new_request(airflow):
+    """Its corrections are visible only with access to the audit log."""
+    run = Run(airflow, QUORUM)
+    run.advance()
+    assert run.answer("cleo", quantity=712005).is_success
+    run.advance()
+    run.clear()
+    run.advance()
+    assert [len(read_list_rows(run, "inbox", "bob", text=text)) for text in ("pay", "712005", "cleo")] == [
+        1,
+        0,
+        0,
+    ]
+    run.approve()
+    for query in ({"text": "712005"}, {"approver": "cleo"}):
+        assert "Approved by" not in str(read_list_rows(run, **query))
+
+
+@pytest.mark.compat
+def test_search_finds_only_the_mapped_item_with_the_vote(airflow, monkeypatch):
+    def build(_, **arguments):
+        return ApprovalOperator.partial(**arguments).expand(subject=["Rent", "Power"]).output
+
+    monkeypatch.setattr(Scenario, "_task", build)
+    run = Run(airflow, QUORUM)
+    run.advance()
+    run.ok("ada", "POST", f"{run.handoff_path}/approve/ask?map_index=1", approved=True)
+    run.advance()
+    assert len(read_list_rows(run, "inbox", "bob")) == 2
+    (row,) = read_list_rows(run, "inbox", "bob", text="ada")
+    assert "Power" in row
 
 
 @pytest.mark.parametrize("is_deleted", [False, True])

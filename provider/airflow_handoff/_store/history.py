@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import functools
 import heapq
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -21,6 +21,12 @@ from sqlalchemy.orm import aliased
 
 from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import audit_log
+from airflow_handoff._store.entry_conditions import (
+    match_name_in_answer,
+    match_same_task,
+    match_tasks_with_answer,
+    select_attempt_id,
+)
 from airflow_handoff._store.inbox import (
     ACTIVE_STATES,
     Order,
@@ -124,7 +130,7 @@ def count_unrecorded_answers(filters: RequestFilters) -> dict[tuple[str, str], i
     other_log = aliased(Log)
     # Handoff forwards answers to other providers' requests, and records them afterwards.
     is_forwarded = select(other_log.id).where(
-        *_match_same_task(other_log, Log),
+        *match_same_task(other_log, Log),
         other_log.event == Event.ANSWER,
         other_log.owner == Log.owner,
         other_log.id > Log.id,
@@ -152,13 +158,15 @@ def read_oldest_entry_time() -> datetime | None:
     return fetch_scalar(select(Log.dttm).order_by(Log.dttm).limit(1))
 
 
-def read_attempt_entries(attempts: Sequence[ClosedRequestKey]) -> list[audit_log.AnyLogEntry]:
-    """Read the audit log entries of the given attempts, oldest first."""
-    if not attempts:
+def read_attempt_entries(
+    keys: Sequence[ClosedRequestKey], ti_ids: Collection[str]
+) -> list[audit_log.AnyLogEntry]:
+    """Read the audit log entries of the attempts *ti_ids* of the requests' tasks, oldest first."""
+    if not ti_ids:
         return []
-    tasks = {(key.dag_id, key.run_id, key.task_id) for key in attempts}
+    tasks = {(key.dag_id, key.run_id, key.task_id) for key in keys}
     matches_task = tuple_(Log.dag_id, Log.run_id, Log.task_id).in_(tasks)
-    matches_attempt = _select_attempt_id(Log).in_([str(key.ti_id) for key in attempts])
+    matches_attempt = select_attempt_id(Log).in_(sorted(ti_ids))
     return audit_log.read_matching_entries(Log.event.in_(EVENTS), matches_task, matches_attempt)
 
 
@@ -171,7 +179,7 @@ def build_entry_conditions(filters: RequestFilters) -> list[Any]:
         *_match_same_attempt(other_log), *(_match_word(other_log, word) for word in filters.words)
     )
     matching_rows = select_requests(filters, TI.id).where(
-        *_match_same_task(TI, Log), build_map_index_column() == Log.map_index
+        *match_same_task(TI, Log), build_map_index_column() == Log.map_index
     )
     matching_rows = matching_rows.where(TI.try_number == Log.try_number)
     return [*filters.build_conditions(Log), matching_entries.exists() | matching_rows.correlate(Log).exists()]
@@ -201,15 +209,14 @@ def _select_answered(filters: RequestFilters) -> AnySelect:
         HITLDetail.responded_at.is_not(None),
         *match_time_range(HITLDetail.responded_at, filters.since, filters.until),
     )
-    logged_attempts = select(Log.dag_id, Log.run_id, Log.task_id, Log.map_index, Log.try_number)
-    attempt = tuple_(TI.dag_id, TI.run_id, TI.task_id, build_map_index_column(), TI.try_number)
     if filters.approver:
         in_row = match_substring(HITLDetail.responded_by_user_name, filters.approver)
-        query = query.where(in_row | attempt.in_(logged_attempts.where(_match_approver(Log, filters))))
+        query = query.where(in_row | match_tasks_with_answer(lambda answer: _match_approver(answer, filters)))
     if not filters.words:
         return query
     # If a Dag sets a body, the row lacks the result. The outcome's entry has it.
-    outcomes = logged_attempts.where(
+    attempt = tuple_(TI.dag_id, TI.run_id, TI.task_id, build_map_index_column(), TI.try_number)
+    outcomes = select(Log.dag_id, Log.run_id, Log.task_id, Log.map_index, Log.try_number).where(
         Log.event == Event.OUTCOME,
         *match_time_range(Log.dttm, filters.since, until=None),
         *(_match_word(Log, word) for word in filters.words),
@@ -239,7 +246,9 @@ def _select_logged(filters: RequestFilters) -> AnySelect:
     if filters.approver:
         other_log = aliased(Log)
         answers = select(other_log.id).where(
-            *_match_same_attempt(other_log), _match_approver(other_log, filters)
+            *_match_same_attempt(other_log),
+            other_log.event == Event.ANSWER,
+            _match_approver(other_log, filters),
         )
         query = query.where(answers.exists())
     return query.where(
@@ -250,14 +259,7 @@ def _select_logged(filters: RequestFilters) -> AnySelect:
 
 
 def _match_approver(log_table: Any, filters: RequestFilters) -> Any:
-    name = filters.approver
-    delegator = select_text_after(select_json_between(log_table.extra, '"on_behalf_of": {', "}"), '"name": ')
-    names = or_(
-        match_substring(log_table.owner, name),
-        match_substring(log_table.owner_display_name, name),
-        log_table.owner.in_(filters.usernames),
-    )
-    return (log_table.event == Event.ANSWER) & (names | match_json_substring(delegator, name))
+    return log_table.owner.in_(filters.usernames) | match_name_in_answer(log_table, filters.approver)
 
 
 def _match_word(log_table: Any, word: str) -> ColumnElement[bool]:
@@ -279,7 +281,7 @@ def _select_last_entries(database: str) -> AnySelect:
         (other_log.id > Log.id) | (Log.event == Event.WITHDRAWN),
     )
     subject = select_text_after(Log.extra, _SUBJECT_MARKER, 100)
-    task = (_select_attempt_id(Log), Log.dag_id, Log.run_id, Log.task_id)
+    task = (select_attempt_id(Log), Log.dag_id, Log.run_id, Log.task_id)
     return select(*task, Log.dttm, subject, false(), false().label("has_row"), Log.map_index).where(
         Log.event.in_((*_DESCRIBING_EVENTS, Event.WITHDRAWN)),
         ~_match_hitl_row(database),
@@ -291,14 +293,14 @@ def _match_hitl_row(database: str) -> ColumnElement[bool]:
     from airflow.models.hitl import HITLDetail
 
     ti_id: Any = cast(TI.id, Text) if database == "postgresql" else TI.id
-    is_same = func.replace(ti_id, "-", "") == func.replace(_select_attempt_id(Log), "-", "")
+    is_same = func.replace(ti_id, "-", "") == func.replace(select_attempt_id(Log), "-", "")
     is_answered = HITLDetail.responded_at.is_not(None)
     # Before Airflow 3.4, a cleared or retried task gets a new ID and keeps its row until it asks again.
     is_inherited = (
         is_answered & (HITLDetail.created_at <= Log.dttm) & (build_map_index_column() == Log.map_index)
     )
     query = select_requests(RequestFilters(), TI.id).where(
-        *_match_same_task(TI, Log),
+        *match_same_task(TI, Log),
         (is_same & (is_answered | TI.state.in_(ACTIVE_STATES)))
         | (is_inherited & build_iteration_column().is_(None)),
     )
@@ -307,18 +309,10 @@ def _match_hitl_row(database: str) -> ColumnElement[bool]:
     return query.correlate(Log).exists()
 
 
-def _match_same_task(left: Any, right: Any) -> tuple[Any, ...]:
-    return left.dag_id == right.dag_id, left.run_id == right.run_id, left.task_id == right.task_id
-
-
 def _match_same_attempt(other_log: Any) -> tuple[Any, ...]:
     """Match the entries that describe the same attempt as the entry of the enclosing query."""
     attempt_conditions = (
         other_log.map_index == Log.map_index,
-        _select_attempt_id(other_log) == _select_attempt_id(Log),
+        select_attempt_id(other_log) == select_attempt_id(Log),
     )
-    return *_match_same_task(other_log, Log), other_log.event.in_(_DESCRIBING_EVENTS), *attempt_conditions
-
-
-def _select_attempt_id(log_table: Any) -> Any:
-    return select_text_after(log_table.extra, '"ti_id": "', 36)
+    return *match_same_task(other_log, Log), other_log.event.in_(_DESCRIBING_EVENTS), *attempt_conditions

@@ -16,6 +16,7 @@ from airflow.models.taskinstance import TaskInstance as TI
 from sqlalchemy import JSON, DateTime, Text, case, cast, func, literal_column, null, or_, select
 
 from airflow_handoff._schema.keys import STATE
+from airflow_handoff._store.entry_conditions import match_tasks_with_answer, match_word_in_vote
 from airflow_handoff._store.records import (
     SUSPENDED_STATES,
     RequestRecord,
@@ -51,8 +52,8 @@ class RequestFilters:
 
     :param dag_ids: The allowed Dags, or ``None`` for all.
     :param dag: A case-insensitive part of the Dag ID.
-    :param text: Case-insensitive words, each of which must occur in the subject, body, form, Dag ID or run
-        ID.
+    :param text: Case-insensitive words, each of which must occur in the subject, body, form, votes, Dag ID
+        or run ID.
     :param approver: For closed requests, part of the name of a user who answered, or of their delegator.
     :param usernames: The accounts that *approver* matches. Many entries have only a username.
     :param awaited_names: For pending requests, the lowercase names of a user whose answer must be needed.
@@ -139,10 +140,13 @@ def match_word_in_detail(detail: Any, word: str) -> ColumnElement[bool]:
 
 
 def match_word_in_task(word: str) -> ColumnElement[bool]:
-    """Match the task instances that have a search term in their IDs or in the result under review."""
+    """Match the task instances that have a search term in their IDs, the result under review or a vote."""
     result = select_json_as_text(_select_state_field("result", "value"))
     return or_(
-        match_substring(TI.dag_id, word), match_substring(TI.run_id, word), match_json_substring(result, word)
+        match_substring(TI.dag_id, word),
+        match_substring(TI.run_id, word),
+        match_json_substring(result, word),
+        match_tasks_with_answer(lambda answer: match_word_in_vote(answer, word)),
     )
 
 

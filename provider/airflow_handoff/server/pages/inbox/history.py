@@ -165,7 +165,7 @@ def _describe_status(ending: Ending, names: DisplayNames) -> Status:
 def _map_users_to_delegators(attempt: RecordedAttempt) -> dict[str, str | None]:
     """Return for whom each user gave their last answer."""
     delegators = {}
-    for log_entry in attempt.filter_entries(entries.Answer):
+    for log_entry in attempt.all_answers:
         answer = log_entry.details
         if answer.respondent:
             delegators[answer.respondent.name] = answer.on_behalf_of.name if answer.on_behalf_of else None

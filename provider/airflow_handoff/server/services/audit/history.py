@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, NamedTuple
 
 from airflow_handoff._airflow.permissions import filter_permitted_dags
-from airflow_handoff._schema.entries import AboutRequest, Outcome, Requester, Snapshot, Unreadable
+from airflow_handoff._schema.entries import AboutRequest, Answer, Outcome, Requester, Snapshot, Unreadable
 from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import audit_log, history, inbox
 from airflow_handoff._store.audit_log import AnyLogEntry, D, LogEntry
@@ -37,12 +37,14 @@ class RecordedAttempt:
 
     :param entries: Its audit log entries, oldest first.
     :param request: Its database rows, if it is the task's current attempt.
+    :param retried_entries: The entries of the attempts that it retries, whose answers it takes over.
     """
 
     ti_id: str
     last_activity_at: datetime
     entries: Sequence[AnyLogEntry]
     request: StoredRequest | None = None
+    retried_entries: Sequence[AnyLogEntry] = ()
 
     @property
     def task_key(self) -> TaskKey:
@@ -59,6 +61,11 @@ class RecordedAttempt:
     def outcome(self) -> Outcome | None:
         """The outcome that the task reported."""
         return next((entry.details for entry in reversed(self.filter_entries(Outcome))), None)
+
+    @property
+    def all_answers(self) -> list[LogEntry[Answer]]:
+        """Its answers, after those of the attempts that it retries."""
+        return audit_log.filter_by_kind([*self.retried_entries, *self.entries], Answer)
 
     @property
     def is_released(self) -> bool:
@@ -111,15 +118,41 @@ def list_closed_requests(
         )
         keys = _read_closed_keys(readable_filters, order, count_limit + 1)
     page = keys[offset : offset + limit]
-    entries = _group_by_attempt(history.read_attempt_entries(page))
+    entries = _read_entries_by_attempt(page)
     records = inbox.load_records([str(key.ti_id) for key in page if key.ti_id])
     attempts = []
     for key in page:
         ti_id = str(key.ti_id)
         request = StoredRequest.from_record_ignoring_errors(records[ti_id]) if ti_id in records else None
         if request or entries[ti_id]:
-            attempts.append(RecordedAttempt(ti_id, key.last_activity_at, entries[ti_id], request))
+            retried_entries = _list_retried_entries(ti_id, entries)
+            attempts.append(
+                RecordedAttempt(ti_id, key.last_activity_at, entries[ti_id], request, retried_entries)
+            )
     return HistoryPage(attempts, min(len(keys), count_limit), len(keys) > count_limit)
+
+
+def _read_entries_by_attempt(keys: Sequence[history.ClosedRequestKey]) -> defaultdict[str, list[AnyLogEntry]]:
+    """Read the entries of requests, and of the attempts that they retry."""
+    own_ids = {str(key.ti_id) for key in keys}
+    own_entries = history.read_attempt_entries(keys, own_ids)
+    retried_ids = set(_list_attempt_ids(own_entries)) - own_ids
+    return _group_by_attempt([*own_entries, *history.read_attempt_entries(keys, retried_ids)])
+
+
+def _list_retried_entries(ti_id: str, by_attempt: Mapping[str, list[AnyLogEntry]]) -> list[AnyLogEntry]:
+    return [
+        entry
+        for retried_id in _list_attempt_ids(by_attempt.get(ti_id, ()))
+        if retried_id != ti_id
+        for entry in by_attempt.get(retried_id, ())
+    ]
+
+
+def _list_attempt_ids(entries: Iterable[AnyLogEntry]) -> list[str]:
+    """Return the attempts since the last clear, which the entries of a retry name."""
+    request_entries = audit_log.filter_by_kind(entries, AboutRequest)
+    return list(dict.fromkeys(ti_id for entry in request_entries for ti_id in entry.details.attempts))
 
 
 class ExportBatch(NamedTuple):
@@ -175,7 +208,7 @@ def _filter_request_entries(
         return own_entries
     request_details = [line.details for line in audit_log.filter_by_kind(own_entries, AboutRequest)]
     # A retry takes over the answers of the attempts before it.
-    ids = {str(key.ti_id), *(ti_id for details in request_details for ti_id in details.attempts)}
+    ids = {str(key.ti_id), *_list_attempt_ids(own_entries)}
     is_in_loop = any(details.iteration for details in request_details)
     if key.has_row and not is_in_loop and not any(entry.event == Event.ANSWER for entry in own_entries):
         # Before Airflow 3.4, a cleared task keeps its row under a new ID. Entries of version 1 have no ID.
@@ -210,7 +243,12 @@ def read_recorded_attempts(user: BaseUser, task_key: TaskKey) -> list[RecordedAt
         reading.read_entries(task_key._replace(iteration=None), *history.EVENTS, limit=5_000)
     )
     attempts = [
-        RecordedAttempt(ti_id, attempt_entries[-1].logged_at, attempt_entries)
+        RecordedAttempt(
+            ti_id,
+            attempt_entries[-1].logged_at,
+            attempt_entries,
+            retried_entries=_list_retried_entries(ti_id, entries),
+        )
         for ti_id, attempt_entries in reversed(entries.items())
     ]
     if not isinstance(task_key.iteration, int):
