@@ -131,13 +131,16 @@ def test_search_finds_voters_and_corrected_values(airflow, scenario, is_retried)
 
 
 @pytest.mark.compat
-def test_vote_before_a_retry_belongs_to_the_approved_request(airflow):
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_vote_before_a_retry_belongs_to_the_approved_request(airflow, is_deleted):
     run = Run(airflow, QUORUM)
     run.delegate("cleo", "dan")
     run.advance()
     assert run.answer("dan").is_success
     assert run.advance(kill_after=1)
     run.approve("bob")
+    if is_deleted:
+        run.ok("rita", "DELETE", run.path)
     for approver in ("dan", "cleo"):
         rows = str(read_list_rows(run, approver=approver))
         assert "Approved by Dan Example (for Cleo Example) and Bob Example" in rows
@@ -148,13 +151,14 @@ def test_vote_before_a_retry_belongs_to_the_approved_request(airflow):
 
 
 @pytest.mark.compat
-def test_vote_before_a_clear_does_not_belong_to_the_new_request(airflow):
+@pytest.mark.parametrize("start_over", [Run.clear, Run.recreate])
+def test_vote_of_an_earlier_request_does_not_belong_to_the_new_one(airflow, start_over):
     """Its corrections are visible only with access to the audit log."""
     run = Run(airflow, QUORUM)
     run.advance()
     assert run.answer("cleo", quantity=712005).is_success
     run.advance()
-    run.clear()
+    start_over(run)
     run.advance()
     assert [len(read_list_rows(run, "inbox", "bob", text=text)) for text in ("pay", "712005", "cleo")] == [
         1,

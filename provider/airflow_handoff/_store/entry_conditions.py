@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from airflow.models.log import Log
 from airflow.models.taskinstance import TaskInstance as TI
-from sqlalchemy import or_, select
+from sqlalchemy import and_, or_, select
 from sqlalchemy.orm import aliased
 
 from airflow_handoff._schema.keys import Event
@@ -33,6 +33,13 @@ def match_same_task(left: Any, right: Any) -> tuple[Any, ...]:
     return left.dag_id == right.dag_id, left.run_id == right.run_id, left.task_id == right.task_id
 
 
+def match_retry(log_table: Any, earlier_table: Any) -> ColumnElement[bool]:
+    """Match the entries that name the attempt of another entry, as those of its retries do."""
+    earlier_id = select_attempt_id(earlier_table)
+    # Some entries of version 1 have no ID.
+    return and_(earlier_id != "", log_table.extra.contains(earlier_id))
+
+
 def match_tasks_with_answer(match_answer: Callable[[Any], Any]) -> ColumnElement[bool]:
     """Match the task instances that have received a matching answer since they were last cleared.
 
@@ -45,12 +52,13 @@ def match_tasks_with_answer(match_answer: Callable[[Any], Any]) -> ColumnElement
         match_answer(answer),
         *match_same_task(current, answer),
         current.map_index == answer.map_index,
-        # An entry has the ID of its own attempt, and those of the attempts that it retries.
         current.event.in_((Event.REQUESTED, Event.ANSWER, Event.OUTCOME)),
-        current.extra.contains(select_attempt_id(answer)),
+        (current.id == answer.id) | match_retry(current, answer),
         *match_same_task(current, TI),
         current.map_index == build_map_index_column(),
         current.try_number == TI.try_number,
+        # An older entry belongs to a deleted run with the same ID.
+        TI.start_date.is_(None) | (current.dttm >= TI.start_date),
     )
     return query.correlate(TI).exists()
 

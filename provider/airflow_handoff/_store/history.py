@@ -23,6 +23,7 @@ from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import audit_log
 from airflow_handoff._store.entry_conditions import (
     match_name_in_answer,
+    match_retry,
     match_same_task,
     match_tasks_with_answer,
     select_attempt_id,
@@ -246,8 +247,10 @@ def _select_logged(filters: RequestFilters) -> AnySelect:
     if filters.approver:
         other_log = aliased(Log)
         answers = select(other_log.id).where(
-            *_match_same_attempt(other_log),
+            *match_same_task(other_log, Log),
+            other_log.map_index == Log.map_index,
             other_log.event == Event.ANSWER,
+            (select_attempt_id(other_log) == select_attempt_id(Log)) | match_retry(Log, other_log),
             _match_approver(other_log, filters),
         )
         query = query.where(answers.exists())
