@@ -10,6 +10,7 @@ from airflow.providers.fab.auth_manager.models import Role
 from airflow.sdk import Param
 from airflow.utils.session import create_session
 from sqlalchemy import select
+from tests.model.audit_downloads import read_entries
 from tests.model.history_pages import open_request_page, read_list_rows, strip_markup
 from tests.model.reviews import Review
 from tests.model.run import Forms, Run
@@ -139,6 +140,7 @@ def test_vote_before_a_retry_belongs_to_the_approved_request(airflow, is_deleted
     assert run.answer("dan").is_success
     assert run.advance(kill_after=1)
     run.approve("bob")
+    assert [len(read_entries(run, search=name)) for name in ("cleo", "bob", "ada")] == [2, 2, 0]
     if is_deleted:
         run.ok("rita", "DELETE", run.path)
     for approver in ("dan", "cleo"):

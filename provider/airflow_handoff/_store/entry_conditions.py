@@ -60,7 +60,7 @@ def match_tasks_with_answer(match_answer: Callable[[Any], Any]) -> ColumnElement
         # An older entry belongs to a deleted run with the same ID.
         TI.start_date.is_(None) | (current.dttm >= TI.start_date),
     )
-    return query.correlate(TI).exists()
+    return query.correlate_except(answer, current).exists()
 
 
 def match_name_in_answer(log_table: Any, name: str) -> ColumnElement[bool]:

@@ -182,7 +182,8 @@ def build_entry_conditions(filters: RequestFilters) -> list[Any]:
     matching_rows = select_requests(filters, TI.id).where(
         *match_same_task(TI, Log), build_map_index_column() == Log.map_index
     )
-    matching_rows = matching_rows.where(TI.try_number == Log.try_number)
+    is_current_answer = match_tasks_with_answer(lambda answer: answer.id == Log.id)
+    matching_rows = matching_rows.where((TI.try_number == Log.try_number) | is_current_answer)
     return [*filters.build_conditions(Log), matching_entries.exists() | matching_rows.correlate(Log).exists()]
 
 
