@@ -155,18 +155,15 @@ def test_vote_before_a_retry_belongs_to_the_approved_request(airflow, is_deleted
 @pytest.mark.compat
 @pytest.mark.parametrize("start_over", [Run.clear, Run.recreate])
 def test_vote_of_an_earlier_request_does_not_belong_to_the_new_one(airflow, start_over):
-    """Its corrections are visible only with access to the audit log."""
+    """The corrections of an earlier request are visible only with access to the audit log."""
     run = Run(airflow, QUORUM)
     run.advance()
     assert run.answer("cleo", quantity=712005).is_success
     run.advance()
     start_over(run)
     run.advance()
-    assert [len(read_list_rows(run, "inbox", "bob", text=text)) for text in ("pay", "712005", "cleo")] == [
-        1,
-        0,
-        0,
-    ]
+    words = ("pay", "712005", "cleo")
+    assert [len(read_list_rows(run, "inbox", "bob", text=word)) for word in words] == [1, 0, 0]
     run.approve()
     for query in ({"text": "712005"}, {"approver": "cleo"}):
         assert "Approved by" not in str(read_list_rows(run, **query))
