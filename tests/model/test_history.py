@@ -7,6 +7,7 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 from airflow.providers.fab.auth_manager.models import Role
+from airflow.providers.standard.operators.hitl import ApprovalOperator as StandardApprovalOperator
 from airflow.sdk import Param
 from airflow.utils.session import create_session
 from sqlalchemy import select
@@ -167,6 +168,20 @@ def test_vote_of_an_earlier_request_does_not_belong_to_the_new_one(airflow, star
     run.approve()
     for query in ({"text": "712005"}, {"approver": "cleo"}):
         assert "Approved by" not in str(read_list_rows(run, **query))
+
+
+@pytest.mark.compat
+def test_approver_filter_finds_an_answer_to_a_standard_operator(airflow, monkeypatch):
+    """The filter relies on Airflow to keep the start date of a task that resumes without a state."""
+
+    def build(_, task_id, **arguments):
+        return StandardApprovalOperator(task_id=task_id, subject="Pay?").output
+
+    monkeypatch.setattr(Scenario, "_task", build)
+    run = Run(airflow, APPROVAL)
+    run.approve("ada")
+    assert run.state() == "success"
+    assert [len(read_list_rows(run, approver=name)) for name in ("ada", "ada ex", "bob")] == [1, 1, 0]
 
 
 @pytest.mark.compat
