@@ -32,10 +32,7 @@ type Context struct {
 	dag                  *Dag // nil unless the task belongs to a native Dag
 	resumed              *resumption
 	effects              *effects
-	answers              []any    // the answers that this try has received
-	replayedCount        int      // how many of them have been replayed
-	shownDigests         []string // the digest that each of those has had in this process
-	questionError        error    // set if a changed question must fail the task, even if the function continues
+	*replay
 }
 
 // effects accumulates what the task has emitted and skipped.
@@ -53,8 +50,8 @@ func newContext(parent context.Context, client *client, startup map[string]any) 
 	tiContext := start.TIContext
 	c := &Context{Context: parent, DagID: ti.DagID, TaskID: ti.TaskID, RunID: ti.RunID, TryNumber: ti.TryNumber,
 		MapIndex: -1, ShouldRetry: tiContext.ShouldRetry, RescheduleCount: tiContext.TaskRescheduleCount, Startup: startup,
-		tiContext: tiContext, id: ti.ID, client: client, answers: readAnswers(tiContext), resumed: readResumption(tiContext),
-		effects: &effects{}}
+		tiContext: tiContext, id: ti.ID, client: client, resumed: readResumption(tiContext),
+		effects: &effects{}, replay: &replay{answers: readAnswers(tiContext)}}
 	if ti.MapIndex != nil {
 		c.MapIndex = *ti.MapIndex
 	}

@@ -46,7 +46,8 @@ func (a Answer) Choice() string {
 //
 // The first call returns an error that the task must return: it makes the process exit while the request is pending.
 // After the answer, the function runs again from the start in a new process, and this call returns the answer. Code
-// before the call must therefore be cheap and safe to repeat.
+// before the call must therefore be cheap and safe to repeat. Concurrent calls are asked in turn, and must come in
+// the same order each time.
 //
 // Handoff's guards do not know that a task asks, so a user who marks it or a later task as successful gets past the
 // question. For an approval in a native Dag, use [Dag.Approval], [Dag.ApprovalWith] or [Dag.ApproveValue].
@@ -57,6 +58,11 @@ func (c *Context) AskHuman(question Question) (Answer, error) {
 func (c *Context) askQuestion(question Question, allowsRewording bool) (Answer, error) {
 	if len(question.Options) == 0 {
 		question.Options = []string{"OK"}
+	}
+	c.questionLock.Lock()
+	defer c.questionLock.Unlock()
+	if c.suspension != nil {
+		return Answer{}, c.suspension
 	}
 	if c.questionError != nil {
 		return Answer{}, c.questionError
@@ -89,7 +95,8 @@ func (c *Context) askQuestion(question Question, allowsRewording bool) (Answer, 
 	if c.resumed != nil {
 		message.NextKwargs[resumeKey] = c.resumed
 	}
-	return Answer{}, &outcome{reason: "the task is awaiting input", suspend: message}
+	c.suspension = &outcome{reason: "the task is awaiting input", suspend: message}
+	return Answer{}, c.suspension
 }
 
 func parseAnswer(question Question, event map[string]any) (Answer, error) {

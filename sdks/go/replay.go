@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+	"sync"
 
 	"airflowhandoff/messages"
 )
@@ -18,6 +19,27 @@ const (
 )
 
 const changeRemedy = "Read data that can change only once, and keep it in the task state store (ctx.State())."
+
+// replay is the progress of a function through its questions. Copies of a Context share it.
+type replay struct {
+	questionLock  sync.Mutex // makes goroutines ask in turn
+	answers       []any      // the answers that this try has received
+	replayedCount int        // how many of them have been replayed
+	shownDigests  []string   // the digest that each of those has had in this process
+	questionError error      // set if a changed question must fail the task, even if the function continues
+	suspension    error      // set once a question is open, because a second one would replace it
+}
+
+// checkReplayComplete fails a function that has returned although a question has failed or is open.
+func (r *replay) checkReplayComplete() error {
+	r.questionLock.Lock()
+	defer r.questionLock.Unlock()
+	if r.suspension != nil {
+		return Fail("The function returned while its question was open. Return the error of AskHuman, also from " +
+			"a goroutine.")
+	}
+	return r.questionError
+}
 
 // readAnswers returns the answers that this try has received.
 func readAnswers(tiContext messages.TIRunContext) []any {
@@ -72,7 +94,8 @@ func getContent(answer any) object {
 func (c *Context) checkQuestion(recorded object, question Question, allowsRewording bool) error {
 	if recorded["subject"] != question.Subject && !allowsRewording {
 		return fmt.Errorf("question %d changed from %q to %q: a task must ask the same questions in the same order "+
-			"each time it runs. %s", c.replayedCount, recorded["subject"], question.Subject, changeRemedy)
+			"each time it runs. If concurrent calls can change their order, ask before you start them. %s",
+			c.replayedCount, recorded["subject"], question.Subject, changeRemedy)
 	}
 	digest := computeDigest(question)
 	if content := getContent(recorded); content == nil || content["digest"] == digest {

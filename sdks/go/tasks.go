@@ -239,8 +239,8 @@ func callFunction(function Function, ctx *Context) (err error) {
 	if err != nil || parent.Err() != nil {
 		return err
 	}
-	if ctx.questionError != nil { // the function has ignored it
-		return ctx.questionError
+	if err := ctx.checkReplayComplete(); err != nil {
+		return err
 	}
 	return ctx.pushResult(result)
 }

@@ -163,6 +163,7 @@ def pause_execution_timeout() -> Iterator[None]:
         yield
     finally:
         if seconds_left:
-            # The block might have replaced the handler.
-            signal.signal(signal.SIGALRM, previous_handler)
+            # The block might have replaced the handler, which only the main thread can do.
+            if threading.current_thread() is threading.main_thread():
+                signal.signal(signal.SIGALRM, previous_handler)
             signal.setitimer(signal.ITIMER_REAL, seconds_left)

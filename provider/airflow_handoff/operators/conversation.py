@@ -23,6 +23,7 @@ from airflow_handoff._request import arguments, assignees
 from airflow_handoff._request.call_recovery import UnusedReplies
 from airflow_handoff._request.once import compute_result, run_once
 from airflow_handoff._request.runner import RequestRunner
+from airflow_handoff._request.turns import Turns
 from airflow_handoff._results import modelform
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.errors import AirflowFailException
@@ -73,7 +74,8 @@ class QuestionsChanged(HandoffError, AirflowFailException):
     def __init__(self, position: int, what: str) -> None:
         super().__init__(
             f"Question {position} of this task changed after it was asked: {what} A function that "
-            "calls ask() must ask the same questions in the same order on every run. "
+            "calls ask() must ask the same questions in the same order on every run. If concurrent calls "
+            "can change their order, ask before you start them. "
             f"{_READ_DATA_ONCE} Clear the task to start over."
         )
         self.position = position
@@ -139,9 +141,24 @@ class Conversation:
     reported_mistakes: set[str] = field(default_factory=set)
     calls: list[tuple[QuestionRecord, str]] = field(default_factory=list)
     failure: Exception | None = None
+    turns: Turns = field(default_factory=Turns)
+
+    def call_function(self) -> Any:
+        """Run the task's function."""
+        try:
+            return call_decorated_function(self.operator, self.runner.context)
+        except BaseException as error:
+            member = self.turns.unwrap_group(error)
+            if member is error:
+                raise
+            raise member from member.__cause__
 
     def ask(self, name: str | None, question: Question, strict: bool | None) -> AskedAnswer:
         """Return the recorded answer, or suspend the task."""
+        with self.turns.take_turn(), self.turns.record_suspension():
+            return self._answer_question(name, question, strict)
+
+    def _answer_question(self, name: str | None, question: Question, strict: bool | None) -> AskedAnswer:
         if self.failure is not None:
             raise self.failure
         self.position += 1
@@ -226,17 +243,23 @@ class Conversation:
 
     def call_once(self, name: str, function: Callable[[], Any]) -> Any:
         """Return a copy of the recorded result, after calling *function* if there is none."""
-        if name in self.used_once_names:
-            self.report_mistake(
-                f"The name {name!r} was used again, but once() calls only the first function with a name. "
-                'In a loop, give each item its own name, as in once(f"pay {invoice_id}", ...). To use a '
-                "result twice, keep it in a variable."
-            )
-        if name not in self.once_results:
-            call = partial(compute_result, name, function)
-            self.once_results[name] = run_once(self.runner.context, self.operator.retries, name, call)
-        self.used_once_names.add(name)
-        return copy.deepcopy(self.once_results[name])
+
+        def compute_value() -> Any:
+            with self.turns.pause_turn():
+                return compute_result(name, function)
+
+        with self.turns.lock_name(name), self.turns.take_turn():
+            if name in self.used_once_names:
+                self.report_mistake(
+                    f"The name {name!r} was used again, but once() calls only the first function with a "
+                    'name. In a loop, give each item its own name, as in once(f"pay {invoice_id}", ...). To '
+                    "use a result twice, keep it in a variable."
+                )
+            if name not in self.once_results:
+                result = run_once(self.runner.context, self.operator.retries, name, compute_value)
+                self.once_results[name] = result
+            self.used_once_names.add(name)
+            return copy.deepcopy(self.once_results[name])
 
     def _find_twins(self) -> QuestionRecord:
         """Describe the earlier calls of this replay that look like the latest."""
@@ -305,7 +328,7 @@ class Conversation:
             raise NotAsking(
                 f"Question {self.position} was not asked because the function caught the exception that "
                 "ask() raises to suspend the task. Catch Exception around ask(), not BaseException, "
-                "and do not use a bare except."
+                "and do not use a bare except or asyncio.gather(return_exceptions=True)."
             )
         if self.position < len(self.answered):
             missing = self.answered[self.position]["name"]
@@ -355,6 +378,7 @@ def ask(
     """Request user input from inside a ``@task.asking`` function.
 
     The task waits without occupying a worker. After the answer, the function runs again from the start.
+    Concurrent calls are asked in turn, and must come in the same order each time.
 
     :param subject: The title of the request.
     :param name: Identifies the question when the function runs again. Defaults to the subject, which must
@@ -367,7 +391,7 @@ def ask(
     :param defaults: The options chosen on timeout.
     :param response_timeout: How long to wait for the answer.
     :param strict: Overrides ``strict`` of ``@task.asking`` for this question.
-    :raises NotAsking: If called outside a ``@task.asking`` function, or from another thread.
+    :raises NotAsking: If called outside a ``@task.asking`` function, or from a thread without its context.
     :raises HumanTimeout: If the request times out and there are no defaults.
     :raises QuestionsChanged: If an earlier run of the function asked a different question at this position.
     """
@@ -414,8 +438,8 @@ def _get_conversation(name: str) -> Conversation:
     conversation = _CURRENT.get()
     if conversation is None:
         raise NotAsking(
-            f"{name}() must be called from a running @task.asking function, in the same thread. In "
-            "other tasks, use HITLOperator or @task.hitl."
+            f"{name}() must be called from a running @task.asking function, in the same thread or "
+            "through asyncio.to_thread(). In other tasks, use HITLOperator or @task.hitl."
         )
     return conversation
 
@@ -506,7 +530,7 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
     def _run_conversation(self, conversation: Conversation) -> Any:
         token = _CURRENT.set(conversation)
         try:
-            value = call_decorated_function(self, conversation.runner.context)
+            value = conversation.call_function()
         except Exception:
             conversation.finish_latest_request()
             raise

@@ -205,8 +205,8 @@ fn handle_startup(tasks: &Tasks, client: Client) -> Result<(), Error> {
         tracing::warn!("The task was cancelled by SIGTERM.");
         std::process::exit(crate::cancel::EXIT_TERMINATED);
     }
-    // The function may have ignored the error of a changed question.
-    let result = result.and_then(|value| context.replay().check_failure().map(|()| value));
+    // The function may have ignored the error of a question.
+    let result = result.and_then(|value| context.replay().check_complete().map(|()| value));
     match result.and_then(|value| Ok(context.push_result(&value)?)) {
         Ok(()) => report_success(&context),
         Err(error) => report_error(error, &context, task),

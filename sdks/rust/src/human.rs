@@ -210,7 +210,8 @@ impl Context {
     ///
     /// The process exits while the request is pending. After the answer, the function runs again from the
     /// start in a new process, and this call returns the answer. Code before the call must therefore be cheap
-    /// and safe to repeat. A resume function runs again with the same event.
+    /// and safe to repeat. A resume function runs again with the same event. Concurrent calls are asked in
+    /// turn, and must come in the same order each time.
     ///
     /// Handoff's guards do not know that a task asks, so a user who marks it or a later task as successful
     /// gets past the question. For an approval in a native Dag, use [`Dag::approval`](crate::Dag::approval) or
@@ -248,11 +249,13 @@ impl Context {
         question.check_options()?;
         let next_kwargs = replay.next_kwargs(&question.detail, self.resumed());
         self.client().request(&CreateHITLDetailPayload { ti_id: self.ti_id().into(), ..question.detail })?;
-        Err(TaskError::Park(Parked(Box::new(Park::Await(AwaitInputTask {
+        let suspension = Parked(Box::new(Park::Await(AwaitInputTask {
             next_method: ASK_METHOD.into(),
             next_kwargs: Some(next_kwargs),
             timeout: question.timeout.map(time::iso_duration),
             ..Default::default()
-        })))))
+        })));
+        replay.suspension = Some(suspension.clone());
+        Err(TaskError::Park(suspension))
     }
 }

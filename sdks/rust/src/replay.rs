@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use sha2::{Digest, Sha256};
 
 use crate::messages::CreateHITLDetailPayload;
-use crate::outcome::{TaskError, TaskResult};
+use crate::outcome::{Parked, TaskError, TaskResult};
 use crate::value::Value;
 
 /// The `next_method` of a task that is awaiting input.
@@ -32,6 +32,8 @@ pub(crate) struct Replay {
     shown_digests: Vec<String>,
     /// Set if a changed question must fail the task, even if the function continues.
     failure: Option<String>,
+    /// Set once a question is open, because a second one would replace it.
+    pub(crate) suspension: Option<Parked>,
 }
 
 impl Replay {
@@ -46,8 +48,19 @@ impl Replay {
         Replay { answers, ..Default::default() }
     }
 
+    /// Fails a function that has returned although a question has failed or is open.
+    pub(crate) fn check_complete(&self) -> TaskResult<()> {
+        if self.suspension.is_some() {
+            return Err(TaskError::fail_without_retry(
+                "The function returned while its question was open. Propagate the error of ask_human, also \
+                 from a thread.",
+            ));
+        }
+        self.check_failure()
+    }
+
     /// Fails if a question has moved, or if a strict one has changed.
-    pub(crate) fn check_failure(&self) -> TaskResult<()> {
+    fn check_failure(&self) -> TaskResult<()> {
         match &self.failure {
             Some(reason) => Err(TaskError::fail_without_retry(reason)),
             None => Ok(()),
@@ -61,13 +74,17 @@ impl Replay {
         comparison: Comparison,
     ) -> TaskResult<Option<Value>> {
         self.check_failure()?;
+        if let Some(suspension) = &self.suspension {
+            return Err(TaskError::Park(suspension.clone()));
+        }
         let index = self.used;
         let Some(answer) = self.answers.get(index) else { return Ok(None) };
         let earlier_subject = get_subject(answer);
         if earlier_subject != question.subject && !comparison.allows_rewording {
             return Err(TaskError::message(format!(
                 "question {} changed from {earlier_subject:?} to {:?}: a task must ask the same questions in \
-                 the same order each time it runs. {REMEDY}",
+                 the same order each time it runs. If concurrent calls can change their order, ask before \
+                 you start them. {REMEDY}",
                 index + 1,
                 question.subject
             )));

@@ -44,6 +44,32 @@ func askQuestions(ctx *handoff.Context) (any, error) {
 	return nil, nil
 }
 
+func runTool(ctx *handoff.Context, name string) error {
+	question := handoff.Question{Subject: "Allow " + name + "?", Options: []string{"Yes", "No"}, Strict: true}
+	answer, err := ctx.AskHuman(question)
+	if err != nil || answer.Options[0] != "Yes" {
+		return err
+	}
+	return ctx.Push("used", name)
+}
+
+func raceTools(ctx *handoff.Context) (any, error) {
+	results := make(chan error)
+	for _, name := range []string{"delete", "read"} {
+		go func() { results <- runTool(ctx, name) }()
+	}
+	return nil, errors.Join(<-results, <-results)
+}
+
+func forgetQuestion(ctx *handoff.Context) (any, error) {
+	_ = runTool(ctx, "read")
+	return nil, nil
+}
+
 func main() {
-	os.Exit(handoff.New().Task("questions", "ask", askQuestions).Run())
+	os.Exit(handoff.New().
+		Task("questions", "ask", askQuestions).
+		Task("questions", "race", raceTools).
+		Task("questions", "forget", forgetQuestion).
+		Run())
 }

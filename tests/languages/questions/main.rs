@@ -34,6 +34,30 @@ fn ask_questions(ctx: &Context) -> TaskResult<()> {
     Ok(())
 }
 
+fn run_tool(ctx: &Context, name: &str) -> TaskResult<()> {
+    let question = Question::new(format!("Allow {name}?")).options(["Yes", "No"]).strict(true);
+    if ctx.ask_human(question)?.choice() == "Yes" {
+        ctx.push("used", &name)?;
+    }
+    Ok(())
+}
+
+fn race_tools(ctx: &Context) -> TaskResult<()> {
+    std::thread::scope(|scope| {
+        let threads = ["delete", "read"].map(|name| scope.spawn(move || run_tool(ctx, name)));
+        threads.into_iter().try_for_each(|thread| thread.join().expect("no tool panics"))
+    })
+}
+
+fn forget_question(ctx: &Context) -> TaskResult<()> {
+    let _ = run_tool(ctx, "read");
+    Ok(())
+}
+
 fn main() -> std::process::ExitCode {
-    Tasks::new().task("questions", "ask", ask_questions).run()
+    Tasks::new()
+        .task("questions", "ask", ask_questions)
+        .task("questions", "race", race_tools)
+        .task("questions", "forget", forget_question)
+        .run()
 }

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from pathlib import Path
 
 import pytest
@@ -88,7 +89,7 @@ def test_ask_human(program, name):
     log = ""
     for questions in later_runs:
         record = run_program(program, example, questions, record.report)
-        log += "\n".join(entry["event"] for entry in record.list_log_records("logs"))
+        log += read_log(record)
 
     assert [request["value"] for request in record.requests if request.get("key") == "used"] == example[
         "used"
@@ -106,3 +107,50 @@ def test_stored_digest_never_changes(program):
     record = run_program(program, DEFAULTS, ["5 €"])
     digest = record.report["next_kwargs"]["handoff_sdk_content"]["digest"]
     assert digest == "v1:7bd0a683b29294b0eb892ce07dba9db0fb3ab569d7fd156c2edd1bf41abeef51"
+
+
+def allow_only_reading(program, task):
+    """Answer the question that each start shows, and return the last record with the tools that have run."""
+    changes = {}
+    used = set()
+    for _ in range(4):
+        record = run_single_task(program, task, holdings=Holdings(), changes=changes).record
+        used |= {request["value"] for request in record.requests if request.get("key") == "used"}
+        if record.report["type"] != "AwaitInputTask":
+            break
+        kwargs = record.report["next_kwargs"]
+        shown = [request["subject"] for request in record.requests if "subject" in request]
+        assert shown == [kwargs["handoff_sdk_subject"]]
+        event = {"chosen_options": ["Yes" if shown == ["Allow read?"] else "No"]}
+        changes = {"next_method": record.report["next_method"], "next_kwargs": {**kwargs, "event": event}}
+    return record, used
+
+
+def read_log(record):
+    return "\n".join(entry["event"] for entry in record.list_log_records("logs"))
+
+
+@pytest.mark.slow
+def test_threads_ask_in_turn_or_fail_if_their_order_changes(program):
+    record, used = allow_only_reading(program, "questions.race")
+    assert "delete" not in used
+    if record.report["state"] == "success":
+        assert used == {"read"}
+    else:
+        assert "ask before you start them" in read_log(record)
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(sys.version_info < (3, 11), reason="TaskGroup is new in Python 3.11")
+@pytest.mark.parametrize("program", ["python"], indirect=True)
+def test_task_group_asks_in_turn(program):
+    record, used = allow_only_reading(program, "questions.group")
+    assert (record.report["state"], used) == ("success", {"read"})
+
+
+@pytest.mark.slow
+def test_function_that_returns_while_its_question_is_open_fails(program):
+    changes = {"should_retry": True}
+    record = run_single_task(program, "questions.forget", holdings=Holdings(), changes=changes).record
+    assert record.report["state"] == "failed"
+    assert "while its question was open" in read_log(record)

@@ -42,9 +42,7 @@ def run_task(
             return _build_removed_message(context, registry)
         for key in context.startup["ti_context"].get("xcom_keys_to_clear") or ():
             context.xcom.delete(key)
-        result = _call_function(context, task)
-        if context.replay.failure is not None:  # The function has caught it.
-            raise context.replay.failure
+        result = _run_function(context, task)
         if result is not None:
             context.xcom.push_result(result)
         return _build_success_message(context)
@@ -60,6 +58,35 @@ def run_task(
             return build_fallback_message(reporting_error, context)
     finally:
         _context_stack.pop()
+
+
+def _run_function(context: Context, task: Task) -> Any:
+    """Return the function's result, or raise the exception that decides the task's state."""
+    try:
+        result = _call_function(context, task)
+    except BaseException as error:
+        member = _unwrap_group(error)
+        if member is error:
+            raise
+        raise member from member.__cause__
+    context.replay.check_complete()
+    return result
+
+
+def _unwrap_group(error: BaseException) -> BaseException:
+    """Return the member that decides the state, if an exception group such as a ``TaskGroup``'s has one."""
+    members = _list_members(error)
+    for member in members:
+        if isinstance(member, (Fail, HumanTimeout)):
+            return member
+    return members[0] if all(isinstance(member, Suspend) for member in members) else error
+
+
+def _list_members(error: BaseException) -> list[BaseException]:
+    """Flatten nested groups. They are recognized by name, because Python 3.10 has only a backport."""
+    if all(base.__name__ != "BaseExceptionGroup" for base in type(error).__mro__):
+        return [error]
+    return [member for child in getattr(error, "exceptions", ()) for member in _list_members(child)]
 
 
 def _build_success_message(context: Context) -> Body:

@@ -75,7 +75,8 @@ def ask_human(
 
     The process exits while the request is pending. After the answer, the function runs again from the start
     in a new process, and this call returns. Code before the call must therefore be cheap and safe to repeat.
-    A resume function runs again with the same event.
+    A resume function runs again with the same event. Concurrent calls are asked in turn, and must come in
+    the same order each time.
 
     Handoff's guards do not know that a task asks, so a user who marks it or a later task as successful gets
     past the question. For an approval in a native Dag, use ``approval``.
@@ -99,38 +100,44 @@ def ask_human(
         message = f"options={options!r} makes each character an option. Pass a list, as in [{options!r}]."
         _report_mistake(message, strict)
     content = describe_content(subject, body, options)
-    event = replay.next(subject, content, strict)
-    if event is not None:
-        if event.get("error"):
-            raise HumanTimeout(f"{subject!r}: {event['error']}")
-        answer = Answer(copy.deepcopy(event))
-        answer._strict = strict
-        user = (answer.responded_by or {}).get("name")
-        fields = {"subject": subject, "options": answer.chosen_options, "user": user}
-        logging.getLogger("airflow_handoff_sdk").info("Received an answer.", extra=fields)
-        return answer
-    _check_options(list(options), list(defaults or ()), multiple)
-    context.request(
-        CreateHITLDetailPayload(
-            ti_id=context.ti_id,
-            options=list(options),
-            subject=subject,
-            body=body,
-            defaults=UNSET if defaults is None else list(defaults),
-            multiple=multiple,
-            params=check(_expand_form_fields(params or {}), "params"),
-            assigned_users=[dict(user) for user in assigned_users or ()],  # type: ignore[misc]
+    with replay.lock:
+        event = replay.next(subject, content, strict)
+        if event is not None:
+            return _read_answer(subject, event, strict)
+        _check_options(list(options), list(defaults or ()), multiple)
+        context.request(
+            CreateHITLDetailPayload(
+                ti_id=context.ti_id,
+                options=list(options),
+                subject=subject,
+                body=body,
+                defaults=UNSET if defaults is None else list(defaults),
+                multiple=multiple,
+                params=check(_expand_form_fields(params or {}), "params"),
+                assigned_users=[dict(user) for user in assigned_users or ()],  # type: ignore[misc]
+            )
         )
-    )
-    raise Suspend(
-        AwaitInputTask(
-            next_method=ASK_METHOD,
-            next_kwargs=replay.build_resume_kwargs(
-                subject, content, context.next_method, context.next_kwargs
-            ),
-            timeout=UNSET if timeout is None else iso_duration(timeout),
+        replay.suspension = Suspend(
+            AwaitInputTask(
+                next_method=ASK_METHOD,
+                next_kwargs=replay.build_resume_kwargs(
+                    subject, content, context.next_method, context.next_kwargs
+                ),
+                timeout=UNSET if timeout is None else iso_duration(timeout),
+            )
         )
-    )
+        raise replay.suspension
+
+
+def _read_answer(subject: str, event: dict[str, Any], strict: bool | None) -> Answer:
+    if event.get("error"):
+        raise HumanTimeout(f"{subject!r}: {event['error']}")
+    answer = Answer(copy.deepcopy(event))
+    answer._strict = strict
+    user = (answer.responded_by or {}).get("name")
+    fields = {"subject": subject, "options": answer.chosen_options, "user": user}
+    logging.getLogger("airflow_handoff_sdk").info("Received an answer.", extra=fields)
+    return answer
 
 
 def _check_options(options: list[str], defaults: list[str], multiple: bool) -> None:

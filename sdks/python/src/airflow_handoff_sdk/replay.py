@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import logging
+import threading
 
 from airflow_handoff_sdk.errors import SdkError
-from airflow_handoff_sdk.outcomes import Fail
+from airflow_handoff_sdk.outcomes import Fail, Suspend
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -41,6 +42,10 @@ class Replay:
         self.shown_digests: list[str] = []
         #: Set if a changed question must fail the task, even if the function continues.
         self.failure: Fail | None = None
+        #: Set once a question is open. A second one would replace it, and pass its answer to the first.
+        self.suspension: Suspend | None = None
+        #: Makes threads ask in turn.
+        self.lock = threading.RLock()
         #: The name and arguments of the resume function that asked, if any.
         self.asking_function: tuple[str, dict[str, Any]] | None = None
         if next_method == ASK_METHOD and isinstance(next_kwargs, dict):
@@ -51,17 +56,30 @@ class Replay:
             if _RESUME in next_kwargs:
                 self.asking_function = (next_kwargs[_RESUME]["name"], next_kwargs[_RESUME]["kwargs"])
 
+    def check_complete(self) -> None:
+        """Fail a function that has returned although a question has failed or is open."""
+        if self.failure is not None:
+            raise self.failure
+        if self.suspension is not None:
+            raise Fail(
+                "The function returned while its question was open. Let the exception of ask_human() "
+                "reach the task: do not catch BaseException, and call result() on the future of a thread."
+            )
+
     def next(self, subject: str, content: dict[str, Any], strict: bool | None) -> dict[str, Any] | None:
         """Return the event of the next answer, or ``None`` if the question is new."""
         if self.failure is not None:
             raise self.failure
+        if self.suspension is not None:
+            raise self.suspension
         if self.used >= len(self.answers):
             return None
         answer = self.answers[self.used]
         if answer["subject"] != subject:
             raise SdkError(
                 f"question {self.used + 1} changed from {answer['subject']!r} to {subject!r}: a task "
-                f"must ask the same questions in the same order each time it runs. {_REMEDY}"
+                "must ask the same questions in the same order each time it runs. If concurrent calls can "
+                f"change their order, ask before you start them. {_REMEDY}"
             )
         self.used += 1
         self.shown_digests.append(content["digest"])
