@@ -102,7 +102,7 @@ def test_a_worker_that_dies_while_it_counts_loses_no_vote(run: Any) -> None:
     )
     assert page.text.count("counted in attempt 2") == 2
     assert run.task_instance("ask")["try_number"] == 2
-    assert "NOTIFIED cancelled" in run.task_log("ask", 2)
+    assert "NOTIFIED cancelled" not in run.task_log("ask", 2)
     taken(run, "ask", "carol")
     assert run.wait_run() == "failed"
     assert run.states() == {"ask": "success", "no_retries": "failed"}

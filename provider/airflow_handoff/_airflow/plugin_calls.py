@@ -57,6 +57,25 @@ class UnprocessedAnswers(TypedDict, total=False):
     earlier_objectors: list[str]
 
 
+class LastOpening(TypedDict):
+    """The question that a task instance asked last, before it began again."""
+
+    #: The try that asked or ended it, or ``None`` if nothing was asked.
+    try_number: int | None
+    #: Whether no ending has been recorded.
+    is_open: bool
+    #: Whether the task has been cleared since.
+    is_cleared: bool
+    #: The ``subject``, ``body`` and ``options`` of its HITL row.
+    shown: dict[str, Any] | None
+
+
+def fetch_last_opening(ti: Any) -> LastOpening | None:
+    """Describe what the task asked last, or return ``None`` if that is unknown."""
+    reply: LastOpening | None = comms.pull_from_database(ti, Call.LAST_OPENING)
+    return reply
+
+
 def fetch_attempts(ti: Any) -> AttemptsInfo | None:
     """Describe the task's attempts, or return ``None`` without the plugin."""
     reply: AttemptsInfo | None = comms.pull_from_database(ti, Call.ATTEMPTS)

@@ -152,6 +152,19 @@ class Notifications:
         elif outcome != "refused":
             self.send(state, event, **facts)
 
+    def get_question_notifiers(self, state: RequestState) -> Sequence[Notifier]:
+        """Return the request's notifiers, and those that send links to the users of an escalation step."""
+        if not state.level:
+            return self.notifiers
+        from airflow_handoff.notifications.base import RequestNotifier
+
+        step_notifiers = [
+            notifier
+            for notifier in self.get_escalation_notifiers(range(state.level))
+            if isinstance(notifier, RequestNotifier) and notifier not in self.notifiers
+        ]
+        return [*self.notifiers, *step_notifiers]
+
     def get_reminder_notifiers(self) -> Sequence[Notifier]:
         """Return the notifiers for reminders."""
         return self.policy.callables.get("reminder_notifiers") or self.notifiers

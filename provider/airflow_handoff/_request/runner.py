@@ -182,14 +182,25 @@ class RequestRunner:
             state = transitions.restore_threads(state, threads)
         self.notifications.remember_threads(state)
         self._skip_if_superseded(state)
-        if state.policy is not None and self.context["ti"].try_number > 1:
-            self.notifications.send(state, "cancelled")  # The request of the previous attempt is obsolete.
+        self._announce_cancellation(state)
         if state.policy is opening.APPROVED_BY_RULE:
             if self._permits_rule(state):
                 return self.finish(self._approve_by_rule(state))
             state = opening.assign_users(state, self._question_arguments, self.context)
         self.fail_if_withdrawn(state)
         return self.open_unless_answered(state)
+
+    def _announce_cancellation(self, state: RequestState) -> None:
+        if not (self._may_have_past_events and self.policy.callables.get("cancelled_notifiers")):
+            return
+        from airflow_handoff._request import restarts
+
+        if restarts.cancels_open_request(self._last_opening, state, self.past_events):
+            self.notifications.send(state, "cancelled")
+
+    @cached_property
+    def _last_opening(self) -> plugin_calls.LastOpening | None:
+        return plugin_calls.fetch_last_opening(self.context["ti"])
 
     def _permits_rule(self, state: RequestState) -> bool:
         if not self._may_have_past_events:
@@ -306,7 +317,9 @@ class RequestRunner:
             state = transitions.record_routing(state, self.arguments.routing, dag_version_id)
         self.task._expose_question(state)  # Notifiers read the question from the task.
         notifying_started_at = utcnow()
-        usual_notifiers = self.arguments.notifiers if notifiers is None else list(notifiers)
+        usual_notifiers = (
+            self.notifications.get_question_notifiers(state) if notifiers is None else list(notifiers)
+        )
         state, selected_notifiers = self.notifications.include_turned_away(state, usual_notifiers)
         if selected_notifiers:
             state = self.notifications.send(state, "asked", selected_notifiers)
@@ -609,7 +622,7 @@ class RequestRunner:
                 return DecidedRequest(state, rejections[-1].plain)
             return DecidedRequest(state, outcomes.build_automatic_answer(state, REJECT))
         # After a correction, notify the earlier voters that they must vote again.
-        notifiers = self.arguments.notifiers if isinstance(verdict, Corrected) else ()
+        notifiers = None if isinstance(verdict, Corrected) else ()
         self.open_and_suspend(self.refresh_assignees(state), notifiers=notifiers)
 
     def push_votes(self, state: RequestState, *, is_rejected: bool = False) -> None:

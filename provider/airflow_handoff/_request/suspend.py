@@ -42,7 +42,7 @@ def write_row(
     row = _upsert_row(
         ti_id=context["ti"].id,
         subject=question.subject,
-        body=_render_row_body(state),
+        body=render_row_body(state),
         options=question.options,
         defaults=_choose_row_defaults(state),
         multiple=question.multiple,
@@ -94,7 +94,7 @@ def _build_trigger(
     )
 
 
-def _render_row_body(state: RequestState) -> str | None:
+def render_row_body(state: RequestState) -> str | None:
     """Return text that stays true after the deciding vote, which does not write the row again."""
     body = state.question.body
     if state.result is not None or state.attachments:

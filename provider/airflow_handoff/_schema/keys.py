@@ -97,6 +97,7 @@ class Call:
     REQUESTER_CONTACTS = "handoff_run_started_by"
     REASSIGNMENTS = "handoff_handed_over"
     THREADS = "handoff_threads"
+    LAST_OPENING = "handoff_last_opening"
     REQUESTER = "handoff_requester"
     EMAIL_ADDRESSES = "handoff_email_addresses_"
     ROLE_MEMBERS = "handoff_role_members_"

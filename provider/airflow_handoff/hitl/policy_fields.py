@@ -106,8 +106,8 @@ class ApprovalPolicy(_StableRepr):
     :param answered_notifiers: Notifiers called when the request is decided.
     :param escalated_notifiers: Notifiers called on escalation, in addition to the step's notifiers.
     :param timeout_notifiers: Notifiers called when the request times out.
-    :param cancelled_notifiers: Notifiers called when an earlier request becomes obsolete because the task was
-        cleared or retried.
+    :param cancelled_notifiers: Notifiers called when an open request is withdrawn, superseded or cleared, or
+        a retry changes its question.
     :param event_notifiers: Notifiers for the question and for every event above, in addition to the others.
     """
 

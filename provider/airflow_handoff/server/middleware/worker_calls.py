@@ -55,6 +55,7 @@ _CALLS: dict[str, Callable[[RequestRecord], Any]] = {
     Call.CHECKS_STARTS: lambda _: settings.get_boolean("start_check"),
     Call.DELAYED_ANSWERS: timeouts.describe_unprocessed_answers,
     Call.DELEGATIONS: lambda _: {"value": respondents.read_delegations_variable()},
+    Call.LAST_OPENING: recovery.read_last_opening,
     Call.REASSIGNMENTS: recovery.read_reassignments,
     Call.THREADS: recovery.read_notification_threads,
     Call.TURNED_AWAY: turned_away.describe_turned_away,

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Any
 
-from airflow_handoff._airflow.plugin_calls import AttemptsInfo
+from airflow_handoff._airflow.plugin_calls import AttemptsInfo, LastOpening
 from airflow_handoff._schema import entries, keys
 from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import attempts, audit_log
@@ -93,6 +93,25 @@ def read_notification_threads(record: RequestRecord) -> list[Any]:
         return []
     state = RequestState.from_kwargs(all_attempts[-2].next_kwargs)
     return list(state.threads.items()) if state else []
+
+
+def read_last_opening(record: RequestRecord) -> LastOpening | None:
+    """Describe what the task asked last, or return ``None`` if the audit log no longer has it."""
+    all_attempts = attempts.read_attempts(record)
+    events = (Event.REQUESTED, Event.OUTCOME, Event.WITHDRAWN, Event.MARKED, Event.MARKED_SKIPPED)
+    log_entries = read_attempt_entries(record, *events, from_attempts=all_attempts.all)
+    row = attempts.read_latest_row(record, all_attempts.all)
+    if not log_entries:
+        return None if row else LastOpening(try_number=None, is_open=False, is_cleared=False, shown=None)
+    latest = log_entries[-1]
+    try_numbers = {attempt.id: attempt.try_number for attempt in all_attempts.all}
+    try_number = try_numbers.get(latest.details.ti_id or "", latest.try_number or 0)
+    return LastOpening(
+        try_number=try_number,
+        is_open=latest.event == Event.REQUESTED,
+        is_cleared=try_number < all_attempts.current[0].try_number,
+        shown={"subject": row.subject, "body": row.body, "options": list(row.options)} if row else None,
+    )
 
 
 def read_reassignments(record: RequestRecord) -> list[Any]:
