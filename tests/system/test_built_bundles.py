@@ -10,12 +10,26 @@ import pytest
 from dev.stack import NEWEST, Stack
 
 from airflow_handoff._platforms import get_host_platform
-from tests.system.coordinator_settings import SOURCES
+from tests.system.coordinator_settings import CACHE, SOURCES
+from tests.system.languages import build_java
 
 pytestmark = [pytest.mark.full, pytest.mark.needs("go", "cargo")]
 
 BACKEND = "airflow.providers.common.io.state_store.backend.StateStoreObjectStorageBackend"
 OTHER_PLATFORM = "linux/amd64" if get_host_platform() == "linux/arm64" else "linux/arm64"
+JAVA_DAG = """
+from airflow.sdk import DAG, task
+
+with DAG("stock_java"):
+    @task
+    def numbers():
+        return [1, 2]
+
+    @task.stub(queue="stock-java")
+    def double(): ...
+
+    numbers() >> double()
+"""
 
 
 @pytest.fixture(scope="module")
@@ -30,6 +44,7 @@ def airflow(tmp_path_factory):
         }
         for queue, name in {"go": "Go", "rust": "Executable", "python": "Python"}.items()
     }
+    coordinators["stock-java"] = {"classpath": "airflow.sdk.coordinators.java.JavaCoordinator", "kwargs": {}}
     env = {
         "AIRFLOW__SDK__COORDINATORS": json.dumps(coordinators),
         "AIRFLOW__SDK__QUEUE_TO_COORDINATOR": json.dumps({queue: queue for queue in coordinators}),
@@ -67,6 +82,28 @@ def test_three_commands_deploy_a_task_and_one_updates_it(airflow, language, file
     source.write_text(source.read_text().replace(doubling, doubling.replace("2", "3")))
     run_shell(airflow, build)
     assert airflow.xcom(name, run_dag(airflow, name), "double") == [3, 6, 9]
+
+
+def test_slow_imports_do_not_fail_the_tasks_next_to_an_approval(airflow):
+    """They take longer than ``task_startup_timeout``."""
+    slow_down = "echo 'import time; time.sleep(11)' >> slow/main.py; sed -i /@daily/d slow/main.py"
+    run_shell(airflow, f"handoff init python slow --dag; {slow_down}; handoff bundle build slow -o dags/")
+    run_id = airflow.trigger("slow")
+    airflow.until(
+        "the approval", lambda: airflow.states("slow", run_id)["approve"] == airflow.suspended_state
+    )
+    assert airflow.answer("slow", run_id, "approve", "Approve").status_code == 200
+    assert airflow.wait_run("slow", run_id) == "success", airflow.describe("slow", run_id)
+
+
+@pytest.mark.needs("javac")
+def test_the_java_program_also_runs_under_airflows_coordinator(airflow):
+    """``test_languages.py`` runs it under Handoff's, which accepts more."""
+    build_java()
+    shutil.copytree(CACHE / "java" / "root", airflow.home / "dags" / "jars")
+    (airflow.home / "dags" / ".airflowignore").write_text("jars")  # It defines no native Dags.
+    (airflow.home / "dags" / "stock_java.py").write_text(JAVA_DAG)
+    assert airflow.xcom("stock_java", run_dag(airflow, "stock_java"), "double") == [2, 4]
 
 
 def test_worker_names_both_platforms(airflow):

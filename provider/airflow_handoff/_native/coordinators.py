@@ -126,9 +126,8 @@ class _ApprovalRunner(_DagParser):
             if not bundle.metadata.approvals:
                 return None
             launch = self.launch_of(bundle)
-            result = read_native_dags(
-                launch.command, self._build_parsing_environment(launch), self.settings.startup_timeout
-            )
+            timeout = native.get_import_timeout(bundle.path, at_least=self.settings.startup_timeout)
+            result = read_native_dags(launch.command, self._build_parsing_environment(launch), timeout)
         ti = workload.ti
         entries: list[dict[str, Any]] = result["serialized_dags"]
         for entry in entries:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import subprocess
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 from airflow_handoff._platforms import get_host_platform, read_program_platform
@@ -44,6 +44,9 @@ def build_bundle(
     output: Path | None,
     report_progress: ProgressReporter,
     program_name: str | None = None,
+    *,
+    include: Sequence[str] = (),
+    exclude: Sequence[str] = (),
 ) -> VerifiedBundle:
     """
     Build a project and replace its bundle atomically.
@@ -52,6 +55,8 @@ def build_bundle(
     :param output: The bundle, or its existing directory. The default is the project's ``dags`` directory for
         a native Dag, and otherwise its ``bundles`` directory.
     :param program_name: Selects one of the programs of a Go or Rust project.
+    :param include: Patterns for additional files of a Python project.
+    :param exclude: Patterns for the files to leave out of it.
     :raises BundleError: If a step fails. An earlier bundle is then unchanged.
     """
     language, project_file = _identify_language(project)
@@ -60,10 +65,14 @@ def build_bundle(
             if program_name is not None:
                 raise rejected(project, "a Python project is one program; give another its own directory")
             python = interpreters.select_build_interpreter()
-            packed = toolchains.pack_python(project, python, Path(scratch))
+            options = [f"--include={pattern}" for pattern in include]
+            options += [f"--exclude={pattern}" for pattern in exclude]
+            packed = toolchains.pack_python(project, python, Path(scratch), options)
             bundle = _write_bundle(project, packed, read_any(packed).metadata, project_file, output)
             interpreters.remember_interpreter(bundle.path, python)
             return bundle
+        if include or exclude:
+            raise rejected(project, "--include and --exclude apply only to Python projects")
         with _explain_sdk_conflict(language, project):
             program = _FINDERS[language](project, program_name, platform)
             executable, metadata = _compile_program(program, platform, Path(scratch), report_progress)

@@ -38,6 +38,12 @@ def bundle() -> None:
 )
 @click.option("--program", metavar="NAME", help="The program to build, if a Go or Rust project has several.")
 @click.option(
+    "--include", metavar="PATTERN", multiple=True, help="Also pack these paths of a Python project."
+)
+@click.option(
+    "--exclude", metavar="PATTERN", multiple=True, help="Leave out these paths of a Python project."
+)
+@click.option(
     "-o",
     "--output",
     metavar="PATH",
@@ -45,7 +51,14 @@ def bundle() -> None:
 )
 @json_option
 def build(
-    directory: Path, platform: str | None, program: str | None, output: str | None, as_json: bool
+    *,
+    directory: Path,
+    platform: str | None,
+    program: str | None,
+    include: tuple[str, ...],
+    exclude: tuple[str, ...],
+    output: str | None,
+    as_json: bool,
 ) -> None:
     """Build the project in DIRECTORY with go or cargo, run it to read its manifest, and pack it.
 
@@ -58,6 +71,7 @@ def build(
     Examples:
       handoff bundle build
       handoff bundle build cmd/refunds
+      handoff bundle build --include '*.sql' --exclude data
       handoff bundle build sales --platform linux/arm64 -o /opt/airflow/bundles/
     """
     from airflow_handoff._platforms import normalize_platform, read_program_platform
@@ -70,19 +84,29 @@ def build(
     if output and output.endswith("/"):
         Path(output).mkdir(parents=True, exist_ok=True)
     output_path = Path(output) if output else None
-    built = build_bundle(directory, platform, output_path, lambda step: click.echo(step, err=True), program)
+    built = build_bundle(
+        directory,
+        platform,
+        output_path,
+        lambda step: click.echo(step, err=True),
+        program,
+        include=include,
+        exclude=exclude,
+    )
     if built.metadata.defines_dags:
         _warn_about_extension(built.path)
     for path in find_conflicting_bundles(built):
         click.echo(f"Warning: {path} has the same Dag, so its tasks will fail; remove one bundle", err=True)
     built_platform = read_program_platform(built.path)
     dag_ids = list(built.metadata.dags)
+    size = built.path.stat().st_size
     if as_json:
-        document = {"path": str(built.path), "platform": built_platform, "dags": dag_ids}
+        document = {"path": str(built.path), "platform": built_platform, "dags": dag_ids, "size": size}
         click.echo(json.dumps({**document, "digests": dict(built.digests)}))
     else:
         click.echo(
-            f"{built.path}: for {built_platform or 'any platform'}, with the Dags {', '.join(dag_ids)}"
+            f"{built.path}: for {built_platform or 'any platform'}, with the Dags {', '.join(dag_ids)} "
+            f"({size:,} bytes)"
         )
 
 
@@ -147,16 +171,18 @@ def pack(binary: Path, manifest: Path, source: Path | None, output: Path, force:
 @click.argument("path", type=_PATH)
 @json_option
 def inspect(path: Path, as_json: bool) -> None:
-    """Show a bundle's manifest and digests.
+    """Show a bundle's manifest, digests and Python files.
 
     \b
     Example:
       handoff bundle inspect bundles/sales --json
     """
     from airflow_handoff.bundles.metadata import VerifiedBundle, write_manifest
+    from airflow_handoff.bundles.python_files import list_python_files
     from airflow_handoff.bundles.readers import read_any
 
     inspected_bundle = read_any(path)
+    files = list_python_files(inspected_bundle)
     digests = {}
     if isinstance(inspected_bundle, VerifiedBundle):
         digests = dict(inspected_bundle.digests)
@@ -168,11 +194,15 @@ def inspect(path: Path, as_json: bool) -> None:
             "manifest": manifest,
             "digests": digests,
         }
+        if files:
+            document["files"] = files
         click.echo(json.dumps(document))
         return
     click.echo(f"{path}: {inspected_bundle.kind}")
     for region, digest in digests.items():
         click.echo(f"  {region} sha256 {digest}")
+    for name, size in files.items():
+        click.echo(f"  file {name} ({size:,} bytes)")
     click.echo(write_manifest(inspected_bundle.metadata).decode(), nl=False)
 
 

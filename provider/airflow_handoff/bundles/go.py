@@ -33,15 +33,17 @@ def find_program(directory: Path, name: str | None, platform: str | None) -> GoP
         patterns = [f"{folder}/..." for folder in folders]
     variables = {"CGO_ENABLED": "1", **_select_platform(directory, platform)}
     packages = _list_packages(directory, ["-find", *_list_flags(settings), *patterns], variables)
-    programs = [
-        GoProgram(directory, package, settings)
-        for package in packages
-        if package.get("Name") == "main" and package.get("Module", {}).get("Path") != _SDK_MODULE
-    ]
+    programs = [GoProgram(directory, package, settings) for package in packages if _is_program(package)]
     own_programs = [program for program in programs if program.folder.samefile(directory) and name is None]
     if not programs and any(directory.glob("*.go")):  # Go then explains what is wrong with the files.
         run_tool(["go", "vet", *_list_flags(settings), "."], directory)
     return select_program(directory, own_programs or programs, name)
+
+
+def _is_program(package: Mapping[str, Any]) -> bool:
+    if package.get("Name") != "main" or package.get("Module", {}).get("Path") == _SDK_MODULE:
+        return False
+    return bool(package.get("GoFiles") or package.get("CgoFiles"))  # It may have only tests.
 
 
 @dataclass(frozen=True)

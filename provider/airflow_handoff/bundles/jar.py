@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import BinaryIO
 
-from airflow_handoff.bundles.metadata import MAX_MANIFEST, Bundle, BundleMetadata, InvalidBundle, Sdk
+from airflow_handoff.bundles.metadata import Bundle, BundleMetadata, InvalidBundle, Sdk
 from airflow_handoff.exceptions import BundleError
 
 MANIFEST = "META-INF/MANIFEST.MF"
@@ -16,6 +16,8 @@ MAIN_CLASS = "Main-Class"
 SCHEMA_ATTRIBUTE = "Airflow-Supervisor-Schema-Version"
 #: The checks that ``handoff bundle verify`` shows, in order.
 RULES = ("archive-readable", "manifest-size")
+#: The other sections have no limit, because a signed JAR has one for each of its files.
+_MAX_MAIN_SECTION_BYTES = 16 * 1024 * 1024
 
 
 def parse_main_section(content: bytes) -> dict[str, str]:
@@ -23,11 +25,16 @@ def parse_main_section(content: bytes) -> dict[str, str]:
     Return the main attributes of a JAR manifest, with their case-insensitive names in lowercase.
 
     Lines wrap at 72 bytes, possibly inside a character, so they are joined before decoding.
+
+    :raises InvalidBundle: If the main section is too long.
     """
     unwrapped = content.replace(b"\r\n", b"\n").replace(b"\r", b"\n").replace(b"\n ", b"")
-    main_section = unwrapped.partition(b"\n\n")[0].decode("utf-8", "replace")
+    main_section, blank_line, _ = unwrapped.partition(b"\n\n")
+    if not blank_line and len(content) > _MAX_MAIN_SECTION_BYTES:
+        problem = f"the main section of {MANIFEST} must be at most {_MAX_MAIN_SECTION_BYTES} bytes"
+        raise InvalidBundle(problem, "manifest-size")
     attributes = {}
-    for line in main_section.split("\n"):
+    for line in main_section.decode("utf-8", "replace").split("\n"):
         name, colon, value = line.partition(":")
         if colon:
             attributes[name.lower()] = value.removeprefix(" ")
@@ -46,13 +53,11 @@ def read_jar(stream: BinaryIO) -> BundleMetadata:
             if name is None:
                 return BundleMetadata(sdk=Sdk(language="java"))
             with jar.open(name) as manifest:
-                content = manifest.read(MAX_MANIFEST + 1)
+                content = manifest.read(_MAX_MAIN_SECTION_BYTES + 1)
     except Exception as error:  # Each decompressor raises different exceptions.
         raise InvalidBundle(
             f"not a readable jar: {str(error) or type(error).__name__}", "archive-readable"
         ) from error
-    if len(content) > MAX_MANIFEST:
-        raise InvalidBundle(f"{MANIFEST} must be at most {MAX_MANIFEST} bytes", "manifest-size")
     attributes = parse_main_section(content)
     schema = attributes.get(SCHEMA_ATTRIBUTE.lower(), "").strip() or None
     main_class = attributes.get(MAIN_CLASS.lower(), "").strip() or None

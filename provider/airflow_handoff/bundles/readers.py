@@ -221,16 +221,15 @@ def last_line(path: Path) -> bytes | None:
         if stream.read(2) != b"#!" or zipfile.is_zipfile(path):
             return b""
         shebang_words = os.fsdecode(stream.readline()).split()
-        lines = stream.read().splitlines()
-    for word in shebang_words:
-        interpreter = Path(word).name.rstrip("0123456789.")
-        stop_line = _STOP_LINES.get(interpreter)
+        interpreters = (Path(word).name.rstrip("0123456789.") for word in shebang_words)
+        stop_line = next((_STOP_LINES[name] for name in interpreters if name in _STOP_LINES), None)
         if stop_line is None:
-            continue
-        if stop_line in lines or (lines and lines[-1].startswith(stop_line)):
-            return b""
-        return stop_line
-    return None
+            return None
+        line = b""
+        for line in stream:
+            if stop_line in line.splitlines():
+                return b""
+    return b"" if line.startswith(stop_line) else stop_line
 
 
 def pack_executable(

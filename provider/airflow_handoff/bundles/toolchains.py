@@ -76,7 +76,7 @@ def select_program(directory: Path, programs: Sequence[_Program], name: str | No
     raise rejected(directory, f"has several programs: {listed}; pass the directory of one, or --program NAME")
 
 
-def pack_python(project: Path, python: str, scratch: Path) -> Path:
+def pack_python(project: Path, python: str, scratch: Path, options: Sequence[str]) -> Path:
     """Import a Python project with an interpreter, as a worker does, and return its bundle."""
     if shutil.which(python) is None:
         raise rejected(project, f"`{python}` was not found; correct {PYTHON_VARIABLE}")
@@ -85,9 +85,10 @@ def pack_python(project: Path, python: str, scratch: Path) -> Path:
     search_path = os.pathsep.join([str(python_sdk_path()), *given_folders])
     command = [python, "-m", "airflow_handoff_sdk.pack", str(project.resolve()), "-o", str(bundle)]
     try:
-        run_tool(command, scratch, {"PYTHONPATH": search_path})
+        run_tool([*command, *options], scratch, {"PYTHONPATH": search_path})
     except BundleError as error:
-        raise rejected(project, f"{error.reason}. {PYTHON_VARIABLE} selects another interpreter") from error
+        advice = f"If a package is missing, {PYTHON_VARIABLE} selects another interpreter"
+        raise rejected(project, f"{error.reason}. {advice}") from error
     return bundle
 
 

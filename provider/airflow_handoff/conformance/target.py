@@ -68,4 +68,7 @@ DAGS = """\
 Optionally, if the environment variable `CONFORMANCE_DAG` is set, the program defines a third Dag with that ID. Its
 approval task `approve` has the options `Approve` and `Reject`. It is followed by `route`, which branches to `b` out of
 the empty tasks `a`, `b` and `c`.
+
+If the SDK lacks mapping, branching, groups, assets or approvals, keep these Dags, their dependencies and their task IDs,
+such as `end.close`, but use plain tasks and no asset schedule. A plain `scale` takes only `factor`, and returns [2, 4, 6].
 """

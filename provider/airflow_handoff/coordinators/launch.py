@@ -69,21 +69,27 @@ class Launch:
 
 
 def read_native_dags(
-    command: Sequence[str], environment: Mapping[str, str], timeout: float
+    command: Sequence[str], environment: Mapping[str, str], timeout: float | None
 ) -> dict[str, Any]:
     """
     Return the ``serialized_dags`` and ``import_errors`` that a program prints for ``--airflow-dags``.
 
-    :raises ValueError: If it prints something else.
+    :raises ValueError: If it prints something else, or exceeds *timeout*, which is the Dag import timeout.
     """
-    process = subprocess.run(  # noqa: S603  # The program that defines the Dag.
-        [*command, "--airflow-dags"],
-        env=environment,
-        stdin=subprocess.DEVNULL,
-        capture_output=True,
-        timeout=timeout,
-        check=False,
-    )
+    try:
+        process = subprocess.run(  # noqa: S603  # The program that defines the Dag.
+            [*command, "--airflow-dags"],
+            env=environment,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            timeout=timeout,
+            check=False,
+        )
+    except subprocess.TimeoutExpired:
+        raise ValueError(
+            f"the program did not describe its Dags within {timeout:g} seconds; increase "
+            "[core] dagbag_import_timeout, or the result of the get_dagbag_import_timeout policy"
+        ) from None
     try:  # Anything that the Dag's own code prints comes before the result.
         result = json.loads(process.stdout.splitlines()[-1])
         return {**result, "serialized_dags": list(result["serialized_dags"])}

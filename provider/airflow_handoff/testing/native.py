@@ -6,14 +6,13 @@ import copy
 import functools
 import inspect
 import os
-import subprocess
 import sys
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow.inprocess import DagFileUnreadable
-from airflow_handoff._airflow.supervisor.native import is_native_dag_file
+from airflow_handoff._airflow.supervisor.native import get_import_timeout, is_native_dag_file
 from airflow_handoff._native.dags import build_dag, finalize_result
 from airflow_handoff._schema.envelopes import list_serialized_tasks, strip_envelopes, unwrap_mapping
 from airflow_handoff.bundles import interpreters
@@ -70,8 +69,10 @@ def load_native_dags(path: Path, dag_id: str | None = None) -> dict[str, DAG]:
     """
     program = _ProgramCoordinator(path)
     try:
-        result = read_native_dags(program.argv, {**os.environ, **program.env}, timeout=60)
-    except (OSError, ValueError, subprocess.TimeoutExpired) as error:
+        result = read_native_dags(
+            program.argv, {**os.environ, **program.env}, get_import_timeout(path, at_least=60)
+        )
+    except (OSError, ValueError) as error:
         raise DagFileUnreadable(f"Cannot read Dags from the program {path}: {error}") from error
     selected_dags = [entry for entry in result["serialized_dags"] if entry["data"]["dag"]["dag_id"] == dag_id]
     if selected_dags:

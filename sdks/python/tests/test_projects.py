@@ -2,6 +2,8 @@
 
 import io
 import os
+import re
+import shlex
 import shutil
 import subprocess
 import sys
@@ -9,6 +11,8 @@ import tempfile
 import unittest
 import zipfile
 from pathlib import Path
+
+from supervisor import run_program, startup
 
 SDK = str(Path(__file__).resolve().parents[1] / "src")
 TASKS = """
@@ -44,6 +48,32 @@ PRIVATE_FILES = (
     "env/lib.py",
     ".mypy_cache/a.json",
 )
+CREDENTIALS = {
+    "prod.env",
+    "service-account.json",
+    "a [b]/server.key",
+    "id_rsa",
+    ".dlt/secrets.toml",
+    "x.tfstate",
+}
+ONE_MODULE = TASKS.replace("from shop import rates", "pass")
+POOLS = """
+import multiprocessing, os
+from concurrent.futures import ProcessPoolExecutor
+from airflow_handoff_sdk import task
+
+def square(number):
+    return number * number
+
+@task("dag", "squares")
+def squares():
+    os.chdir("/")
+    results = []
+    for method in ("fork", "spawn", "forkserver"):
+        with ProcessPoolExecutor(1, multiprocessing.get_context(method)) as pool:
+            results.append(pool.submit(square, 3).result())
+    return results
+"""
 
 
 class ProjectTest(unittest.TestCase):
@@ -65,15 +95,21 @@ class ProjectTest(unittest.TestCase):
         (self.project / name).parent.mkdir(parents=True, exist_ok=True)
         (self.project / name).write_text(text, encoding="utf-8")
 
-    def pack(self, name, code=0, tasks=""):
+    def pack(self, name, *options, code=0, tasks=""):
         """Pack the project into its folder ``bundles``, and return the bundle and the messages."""
         bundle = self.project / "bundles" / name
         command = [sys.executable, "-m", "airflow_handoff_sdk.pack", self.project / tasks, "-o", bundle]
         done = subprocess.run(
-            command, env=self.env, cwd=self.root, capture_output=True, text=True, check=False
+            [*command, *options], env=self.env, cwd=self.root, capture_output=True, text=True, check=False
         )
         self.assertEqual(done.returncode, code, done.stderr)
         return bundle, done.stderr
+
+    def list_packed(self, *options, name="shop"):
+        """Pack the project, and return its files in the bundle and the messages."""
+        bundle, messages = self.pack(name, *options)
+        with zipfile.ZipFile(bundle) as archive:
+            return {name for name in archive.namelist() if not name.endswith("/")}, messages
 
     def start(self, bundle):
         """Start a process that has loaded the bundle."""
@@ -124,7 +160,89 @@ class ProjectTest(unittest.TestCase):
         self.write("tasks.py", TASKS.replace("from shop import rates", "open('shop/rate.txt')"))
         bundle, messages = self.pack("shop")
         self.assertEqual(bundle.read_bytes(), self.pack("file", tasks="tasks.py")[0].read_bytes())
-        self.assertIn("shop/rate.txt is not packed", messages)
+        self.assertIn("lacks shop/rate.txt", messages)
+
+    def test_ignored_credentials_need_their_exact_path(self):
+        """Modules, certificates and data stay, and the printed options restore the rest."""
+        kept = {"shop/secrets.py", "shop/credentials.py", "ca.pem", "server.crt", "zz.bin"}
+        kept |= {f"data/{number}.csv" for number in range(12)}
+        for name in (*CREDENTIALS, *kept, ".env", ".envs/prod"):
+            self.write(name, "")
+        self.write(".gitignore", "*")
+        for name in ("shop", "shop.pyz"):
+            files, messages = self.list_packed(name=name)
+            self.assertEqual(files & (CREDENTIALS | kept), kept)
+            self.assertRegex(messages, r"Git ignores: .*12 files in data/.*zz.bin")
+            options = shlex.split(" ".join(re.findall(r"--include .*", messages)))
+            self.assertEqual(self.list_packed(*options, name=name)[0], files | CREDENTIALS)
+            wildcards = [f"--include={pattern}" for pattern in ("*", ".env*", ".envs/*", ".dlt")]
+            self.assertEqual(self.list_packed(*wildcards, name=name)[0], files)
+        self.assertIn(".env", self.list_packed("--include=.env")[0])
+
+    def test_credentials_are_found_behind_links_and_in_other_repositories(self):
+        """Git's list for the project has neither."""
+        self.write(".gitignore", "prod.env")
+        self.write("config/prod.env", "")
+        self.write("shop/.gitignore", "id_rsa")
+        self.write("shop/id_rsa", "")
+        subprocess.run(["git", "init", "-q", self.project / "shop"], check=True, env=self.env)
+        (self.project / "settings").symlink_to("config/prod.env")
+        (self.project / "linked").symlink_to("config")
+        self.assertFalse(self.list_packed()[0] & {"settings", "linked/prod.env", "shop/id_rsa"})
+
+    def test_credentials_only_get_a_warning_without_git(self):
+        """Nothing says that the project can do without them."""
+        self.write("id_rsa", "")
+        self.write(".gitignore", "id_rsa")
+        self.env["PATH"] = str(self.root)
+        files, messages = self.list_packed()
+        self.assertIn("id_rsa", files)
+        self.assertIn("--exclude id_rsa", messages)
+
+    def test_exclude_wins_over_all_but_an_exact_path(self):
+        """A pattern without effect is reported, and the entry file is required."""
+        before = self.list_packed()[0]
+        for name in ("data/a.csv", "data/b.csv", "shop/c.log"):
+            self.write(name, "")
+        excludes = ["--exclude=./data/", "--exclude=*.log", "--exclude=dta"]
+        files, messages = self.list_packed(*excludes, "--include=*.csv", "--include=data/b.csv")
+        self.assertEqual(files, before | {"data/b.csv"})
+        self.assertEqual(re.findall(r"(\S+) matches no file", messages), ["dta"])
+        self.assertIn("matches tasks.py", self.pack("shop", "--exclude=*.py", code=1)[1])
+
+    def test_one_module_gets_the_data_files_that_are_included(self):
+        """The build names them, although the module does not."""
+        self.write("tasks.py", ONE_MODULE)
+        for name in ("checks/a.sql", "checks/b.sql", "checks/db.env", "README.md"):
+            self.write(name, "")
+        self.assertIn("add --include checks/ --include shop/\n", self.pack("shop")[1])
+        files, messages = self.list_packed("--include", "checks/")
+        self.assertEqual(files, {"tasks.py", "checks/a.sql", "checks/b.sql"})
+        self.assertIn("--include checks/db.env", messages)
+
+    def test_too_much_data_is_refused_with_its_folder(self):
+        """The file is sparse."""
+        self.write("data/raw/dump", "")
+        os.truncate(self.project / "data/raw/dump", 5 * 2**30)
+        for name in ("shop", "shop.pyz"):
+            self.assertIn("The largest are data/raw/ (5,368,709,120 bytes)", self.pack(name, code=1)[1])
+            self.pack(name, "--exclude=data")
+
+    def test_pools_of_one_module_work_with_every_start_method(self):
+        """No format of this bundle can be imported by its name, or needs the cache."""
+        self.write("tasks.py", POOLS)
+        self.write("__main__.py", POOLS)
+        for name, tasks in (("shop", ""), ("shop.pyz", ""), ("my-shop.py", "tasks.py")):
+            run = run_program(startup("squares"), program=self.pack(name, tasks=tasks)[0], env=self.env)
+            self.assertEqual([message["value"] for message in run.of("SetXCom")], [[9, 9, 9]], run.stderr)
+        self.assertFalse(self.cache.exists())
+
+    def test_src_hides_the_standard_library_only_if_it_is_no_package(self):
+        """Both ways to import its module work."""
+        self.write("src/email.py", "SENDER = 'shop'")
+        for imports in ("import smtplib\nfrom src.email import SENDER", "from email import SENDER"):
+            self.write("tasks.py", imports + TASKS)
+            self.assertEqual(self.finish(self.start(self.pack("shop")[0])), "first 1.5")
 
     def test_other_layouts_and_imports_are_packed(self):
         """The package is in src/, or is a link, and its name is computed."""
@@ -186,7 +304,7 @@ class ProjectTest(unittest.TestCase):
             for source, cause in (("import absent", "ModuleNotFoundError"), ("def (", "SyntaxError")):
                 self.write("shop/broken.py", f"\n{source}\n")
                 bundle, messages = self.pack(name, code=1)
-                (line,) = messages.splitlines()
+                (line,) = [line for line in messages.splitlines() if not line.startswith("left out")]
                 self.assertIn(f"{self.project}/shop/broken.py:2: {cause}", line)
                 self.assertEqual(bundle.read_bytes(), earlier)
 

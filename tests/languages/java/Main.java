@@ -63,7 +63,13 @@ public final class Main {
       }
       return;
     }
-    ask("SucceedTask", Map.of("state", "success", "end_date", Instant.now().toString()));
+    ask(
+        "SucceedTask",
+        Map.of(
+            "state", "success",
+            "end_date", Instant.now().toString(),
+            "task_outlets", List.of(),
+            "outlet_events", List.of()));
   }
 
   private Object runTask() throws IOException {

@@ -67,6 +67,8 @@ def test_go_programs_in_cmd_build_from_the_root_and_from_their_folders():
     write("shop/cmd/shop/run.go", source)
     for name in ("main.go", "main_test.go"):
         Path("shop", name).unlink()
+    write("shop/e2e/shop_test.go", "package main\n")  # Tests alone are no program.
+    assert "only to Python" in run_handoff("bundle build shop --exclude e2e", 2)
     assert "shop/bundles/shop:" in run_handoff("bundle build shop")
     assert source.encode() in Path("shop/bundles/shop").read_bytes()
 

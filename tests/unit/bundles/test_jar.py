@@ -50,6 +50,16 @@ def test_jar_manifest(tmp_path: Path) -> None:
     assert (bundle.metadata.main_class, bundle.metadata.schema_version) == (umlauts, "2026-06-16")
 
 
+def test_only_the_main_section_of_a_manifest_has_a_limit(tmp_path: Path) -> None:
+    """A signed JAR has a section for each of its files."""
+    for name, separator in {"signed.jar": "\r\n", "endless.jar": ""}.items():
+        with zipfile.ZipFile(tmp_path / name, "w") as archive:
+            archive.writestr("META-INF/MANIFEST.MF", f"Main-Class: A\r\n{separator}Name: {'x' * 2**24}")
+    assert read_jar_file(tmp_path / "signed.jar").metadata.main_class == "A"
+    with pytest.raises(BundleError, match="main section"):
+        read_jar_file(tmp_path / "endless.jar")
+
+
 def test_explicit_class_needs_no_manifest(tmp_path: Path) -> None:
     """The argument also selects among several main classes."""
     found = jars(tmp_path, a={MAIN_CLASS: "A"}, b={MAIN_CLASS: "B"})

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import json
+import os
 import subprocess
+import sys
 import venv
 from pathlib import Path
 
@@ -68,6 +71,42 @@ def test_a_run_does_not_see_the_project(path):
     assert run_handoff("bundle", "build").exit_code == 0
     assert "The task ended: failed" in run_task().output
     assert "XCom return_value: [3]" in run_task("--directory", ".").output
+
+
+@pytest.mark.parametrize("options", [[], ["--dag"]])
+def test_a_starter_builds_without_a_warning(capfd, options):
+    """The second build also finds the first bundle."""
+    run_handoff("init", "python", "new", *options)
+    for _ in range(2):
+        (line,) = run_handoff("bundle", "build", "new").output.splitlines()
+        assert line.endswith(f"({os.path.getsize(line.partition(':')[0]):,} bytes)")
+    assert not capfd.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("options", "names"),
+    [([], ["tasks.py"]), (["--include=r*", "--exclude=*.csv"], ["rate.txt", "tasks.py"])],
+)
+def test_inspect_lists_the_files(options, names):
+    """The source is longer than what a zip reader skips at the end of a file."""
+    use_factor("2", "#" * 70_000)
+    Path("rows.csv").touch()
+    assert run_handoff("bundle", "build", *options).exit_code == 0
+    document = json.loads(run_handoff("bundle", "inspect", "bundles/shop", "--json").output)
+    assert document["files"] == {name: os.path.getsize(name) for name in names}
+    assert f"file {names[0]} (" in run_handoff("bundle", "inspect", "bundles/shop").output
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    "command", ["handoff bundle build --include data", "python -m airflow_handoff_sdk.pack . -o shop.pyz"]
+)
+def test_packing_needs_less_memory_than_the_data(command):
+    """300 MB that cannot be compressed are packed within 150 MB."""
+    with open("data", "wb") as file:
+        file.writelines(os.urandom(10**6) for _ in range(300))
+    script = f"ulimit -d 146000; PYTHONPATH={python_sdk_path()} {Path(sys.executable).parent}/{command}"
+    subprocess.run(["bash", "-ec", script], check=True)
 
 
 def test_a_run_uses_the_interpreter_of_the_build(capfd):

@@ -73,6 +73,16 @@ def test_earlier_values_are_read_and_lost_ones_are_missing(stage, files):
     assert lost["error"] == never["error"] == "TASK_STORE_NOT_FOUND"
 
 
+@pytest.mark.parametrize("path", ["d/r/t/-1", "assets/orders"])
+def test_value_without_a_reference_is_stored_in_the_database(stage, files, monkeypatch, path):
+    """Since common.io 1.11.3, a backend can decline a value."""
+    for owner in ("task", "asset"):
+        monkeypatch.setattr(f"{BACKEND}.serialize_{owner}_state_store_to_ref", lambda *_, **__: None)
+    read = "set_xcom(store('Get', key='mark')[0]['value']); succeed()"
+    result = run_with_store(stage, "store('Set', key='mark', value=41)", read, path=path)
+    assert (result.api.xcoms["return_value"], result.api.state) == (41, {"mark": 41})
+
+
 def test_error_of_the_backend_fails_the_request(stage, files):
     """The log names the backend, and nothing is stored."""
     files.write_text("not a directory")

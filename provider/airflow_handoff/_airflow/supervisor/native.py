@@ -23,6 +23,14 @@ def is_native_dag_file(dag_file: Any) -> bool:
     return bool(dag_file) and PurePath(dag_file).suffix in ("", ".mjs", ".jar")
 
 
+def get_import_timeout(dag_file: Path, at_least: float) -> float | None:
+    """Return the seconds in which a program must describe its Dags, or None if there is no limit."""
+    from airflow import settings
+
+    timeout: float = settings.get_dagbag_import_timeout(str(dag_file))
+    return max(timeout, at_least) if timeout > 0 else None
+
+
 def find_unmapped_bundles() -> dict[str, str | None]:
     """Return the Dag bundles that Airflow has no parsing coordinator for, with Handoff's fallback if any."""
     if not HAS_NATIVE_DAGS:

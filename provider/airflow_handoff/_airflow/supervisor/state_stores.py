@@ -115,6 +115,8 @@ class StateBackend:
         if request.value is None:  # Airflow refuses it, and the earlier value must stay.
             return forward(request)
         reference = self._call_backend(forward, _store_value, scope, request.key, request.value)
+        if reference is None:  # The backend leaves this value to the database.
+            return forward(request)
         return forward(request.model_copy(update={"value": context._wrap_external_ref(reference)}))
 
     def _log_error(self, action: str, error: BackendError) -> str:
@@ -144,7 +146,7 @@ def _load_value(scope: Scope, reference: str) -> Any:
     return _get_backend().deserialize_asset_state_store_from_ref(reference)
 
 
-def _store_value(scope: Scope, key: str, value: Any) -> str:
+def _store_value(scope: Scope, key: str, value: Any) -> str | None:
     if isinstance(scope, TaskScope):
         return _get_backend().serialize_task_state_store_to_ref(value=value, key=key, scope=scope)
     return _get_backend().serialize_asset_state_store_to_ref(value=value, key=key, scope=scope)

@@ -16,13 +16,16 @@ TRAILER_SIZE = 64
 #: the entry file, and the length and the SHA-256 of the zip archive that follows.
 FILES_PREFIX = b"# airflow-handoff-files "
 FILES_VERSION = "1"
-#: The folders of a project from which it can import.
-IMPORT_FOLDERS = ("", "src/")
 _LAUNCHER_LINES = 3
+#: Tells child processes the module name and the path of a program that ``import`` would not find.
+PROGRAM_VARIABLE = "_AIRFLOW_HANDOFF_PROGRAM"
 
 
-def load(target: str) -> Any:
-    """Import the tasks of a file, a bundle or a module, and return the module."""
+def load(target: str, *, may_be_replaced: bool = True) -> Any:
+    """Import the tasks of a file, a bundle or a module, and return the module.
+
+    :param may_be_replaced: whether a deployment can overwrite the file while this process runs.
+    """
     if not os.path.exists(target):
         import importlib
 
@@ -35,16 +38,44 @@ def load(target: str) -> Any:
         sys.path.append(os.path.dirname(path))
     else:
         sys.path.insert(0, os.path.dirname(path))
+    if may_be_replaced and path.endswith(".pyz") and os.path.isfile(path):
+        _keep_archive_in_memory(path)
     if not path.endswith(".py"):
         return load_bundle(path, name)
+    os.environ[PROGRAM_VARIABLE] = f"{name}/{path}"
     return _import_file(path, name)
 
 
 def load_project(folder: str, entry: str) -> ModuleType:
     """Import the entry file of a project, under the name by which its other modules import it."""
-    folders = [os.path.normpath(os.path.join(folder, name)) for name in IMPORT_FOLDERS]
-    sys.path[:0] = filter(os.path.isdir, folders)
+    sources = os.path.join(folder, "src")
+    if os.path.isdir(sources):
+        position = _find_end_of_standard_library() if _hides_standard_library(sources) else 0
+        sys.path.insert(position, sources)
+    sys.path.insert(0, folder)
     return _import_file(os.path.join(folder, entry), os.path.splitext(entry)[0])
+
+
+def _hides_standard_library(sources: str) -> bool:
+    """Return whether ``src/`` has a module such as ``email`` that the project means as ``src.email``.
+
+    A project that never imports ``src`` can only mean it to replace the module of the standard library.
+    """
+    if not any(is_in_standard_library(os.path.splitext(name)[0]) for name in os.listdir(sources)):
+        return False
+    import re
+    from pathlib import Path
+
+    modules = filter(Path.is_file, Path(sources).parent.rglob("*.py"))
+    import_of_sources = re.compile(rb"""(^[ \t]*(from|import) +|import_module\(f?["'])src\b""", re.MULTILINE)
+    return any(import_of_sources.search(module.read_bytes()) for module in modules)
+
+
+def _find_end_of_standard_library() -> int:
+    """Return the position in ``sys.path`` between the standard library and the installed packages."""
+    library = os.path.dirname(os.__file__)
+    ends = [end for end, path in enumerate(sys.path, 1) if path == library or path.endswith("lib-dynload")]
+    return max(ends, default=len(sys.path))
 
 
 def _import_file(path: str, name: str) -> ModuleType:
@@ -89,15 +120,15 @@ def load_bundle(path: str, name: str) -> ModuleType:
     from types import ModuleType
 
     code: Any
+    file_name = path
     if os.path.isdir(path):
         sys.path.insert(0, path)
-        path = os.path.join(path, "__main__.py")
-        code = compile(read_file(path), path, "exec")
+        file_name = os.path.join(path, "__main__.py")
+        code = compile(read_file(file_name), file_name, "exec")
     elif path.endswith(".pyz"):
         from importlib.machinery import PathFinder
         from zipimport import zipimporter
 
-        _keep_archive_in_memory(path)
         sys.path.insert(0, path)
         code = zipimporter(path).get_code("__main__")
         if PathFinder.find_spec(name, [path]):  # shop.pyz must not hide its own package shop.
@@ -110,8 +141,9 @@ def load_bundle(path: str, name: str) -> ModuleType:
         if project:
             return load_project(*project)
         code = compile(extract_source(data), path, "exec")
+    os.environ[PROGRAM_VARIABLE] = f"{name}/{path}"
     module = ModuleType(name)
-    module.__file__ = path
+    module.__file__ = file_name
     sys.modules[name] = module
     exec(code, module.__dict__)
     return module

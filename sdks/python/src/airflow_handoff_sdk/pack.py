@@ -6,7 +6,8 @@ or ``main.py`` imports the tasks. Any other name produces an executable (format 
 shell launcher, the source, the manifest and a trailer. For a folder whose ``tasks.py`` or ``main.py`` imports
 another of its modules, the folder's files follow the launcher.
 
-Neither has ``.env*``, version control, virtual environments, caches or earlier bundles.
+Neither has ``.env*``, version control, virtual environments, caches, earlier bundles, or credentials that Git
+ignores. ``--include`` and ``--exclude`` change that.
 
 An executable bundle runs with ``$AIRFLOW_HANDOFF_PYTHON`` (default: ``python3``), which must be able to
 import the SDK. Coordinators do not forward that variable or ``PYTHONPATH``, so set both in ``env``.
@@ -23,13 +24,14 @@ import tempfile
 import traceback
 from hashlib import sha256
 from pathlib import Path
-from typing import Callable
+from typing import BinaryIO, Callable
 from zipfile import ZIP_DEFLATED, ZipFile, ZipInfo
 
-from airflow_handoff_sdk import project
+from airflow_handoff_sdk import contents, project
+from airflow_handoff_sdk.entry import find_mentioned_files, imports_own_modules
 from airflow_handoff_sdk.loading import FILES_PREFIX, FILES_VERSION, MAGIC, load, load_project, read_file
-from airflow_handoff_sdk.project import ARCHIVE_MANIFEST
-from airflow_handoff_sdk.unpacking import extract_archive
+from airflow_handoff_sdk.project import ARCHIVE_MANIFEST, Patterns, Selection
+from airflow_handoff_sdk.unpacking import CHUNK_BYTES, extract_archive
 
 #: The oldest schema with native Dags. Airflow 3.4.0 would refuse a bundle that requires a later one.
 _NATIVE_DAG_SCHEMA = "2026-10-30"
@@ -37,8 +39,9 @@ _LAUNCHER = b"""#!/bin/sh
 exec "${AIRFLOW_HANDOFF_PYTHON:-python3}" -m airflow_handoff_sdk.run "$0" "$@"
 exit 127
 """
-_MAX_LISTED_FILES = 10
-_USUAL_HIDDEN_FILES = (".gitignore", ".gitattributes", ".gitkeep", ".python-version")
+_MAX_EXECUTABLE_GIB = 4
+#: Beyond this size, ``zipfile`` writes ZIP64, from which Python before 3.13 cannot import.
+_MAX_ARCHIVE_GIB = 2
 
 
 class PackError(Exception):
@@ -81,6 +84,11 @@ def pack_executable(source: bytes, metadata: str, files: bytes = b"") -> bytes:
     :param files: the header line and the archive of a project with several modules.
     """
     program = _LAUNCHER + files
+    return program + _build_tail(source, metadata, sha256(program).digest())
+
+
+def _build_tail(source: bytes, metadata: str, program_digest: bytes) -> bytes:
+    """Return what follows the program in an executable bundle."""
     digest = sha256(source).hexdigest()
     body = f'{metadata}source_sha256: "{digest}"\n'.encode()
     for line in metadata.splitlines():
@@ -89,7 +97,7 @@ def pack_executable(source: bytes, metadata: str, files: bytes = b"") -> bytes:
             body += f"sources:\n  - {{path: {line[17:]}, {region}}}\n".encode()
     body += b"# manifest-sha256: " + sha256(body).hexdigest().encode() + b"\n"
     sizes = b"".join(size.to_bytes(4, "little") for size in (len(source), len(body), 1))
-    return program + source + body + sizes + sha256(program).digest() + bytes(12) + MAGIC
+    return source + body + sizes + program_digest + bytes(12) + MAGIC
 
 
 def pack_script(source: bytes, metadata: str) -> bytes:
@@ -111,13 +119,14 @@ def pack_script(source: bytes, metadata: str) -> bytes:
 
 def pack_archive(folder: str, metadata: str) -> bytes:
     """Return the files of a project, and its manifest, as a zip archive."""
-    files = project.select_files(Path(folder), Path(os.devnull)).files
-    return _build_archive(Path(folder), files, {ARCHIVE_MANIFEST: metadata})
-
-
-def _build_archive(folder: Path, files: list[str], generated: dict[str, str]) -> bytes:
-    """Return a reproducible zip archive of files, and of the texts that are *generated* by name."""
+    files = project.select_files(Path(folder), Path(os.devnull), Patterns()).files
     out = io.BytesIO()
+    _write_archive(out, Path(folder), files, {ARCHIVE_MANIFEST: metadata})
+    return out.getvalue()
+
+
+def _write_archive(out: Path | BinaryIO, folder: Path, files: list[str], generated: dict[str, str]) -> None:
+    """Write a reproducible zip archive of files, and of the texts that are *generated* by name."""
     with ZipFile(out, "w") as packed:
         for name, text in generated.items():
             packed.writestr(_describe_member(name, 0o644), text)
@@ -126,9 +135,11 @@ def _build_archive(folder: Path, files: list[str], generated: dict[str, str]) ->
         for name in sorted(folders - {"./"}):
             packed.writestr(_describe_member(name, 0o40755), b"")
         for name in sorted(set(files) - set(generated)):
-            mode = 0o755 if (folder / name).stat().st_mode & 0o100 else 0o644
-            packed.writestr(_describe_member(name, mode), (folder / name).read_bytes())
-    return out.getvalue()
+            found = (folder / name).stat()
+            member = _describe_member(name, 0o755 if found.st_mode & 0o100 else 0o644)
+            member.file_size = found.st_size  # It decides whether the member needs ZIP64.
+            with (folder / name).open("rb") as file, packed.open(member, "w") as packed_file:
+                shutil.copyfileobj(file, packed_file)
 
 
 def _describe_member(name: str, mode: int) -> ZipInfo:
@@ -138,39 +149,68 @@ def _describe_member(name: str, mode: int) -> ZipInfo:
     return member
 
 
-def _pack_folder_as_archive(folder: Path, output: Path, scratch: Path) -> bytes:
-    entry = _find_entry(folder, ("__main__.py", *project.ENTRY_FILES))
-    selection = project.select_files(folder, output)
+def _pack_folder_as_archive(folder: Path, entry: str, selection: Selection, scratch: Path) -> Path:
+    _check_size(folder, selection.files, _MAX_ARCHIVE_GIB)
     generated = {} if entry == "__main__.py" else {"__main__.py": f"import {Path(entry).stem}\n"}
-    trial = scratch / f"{folder.resolve().name}.pyz"
-    trial.write_bytes(_build_archive(folder, selection.files, generated))
-    _import_tasks(lambda: load(str(trial)), trial, folder / entry)
-    _report_selection(folder, selection)
-    generated[ARCHIVE_MANIFEST] = render_manifest(folder.resolve().name)
-    return _build_archive(folder, selection.files, generated)
+    bundle = scratch / f"{folder.resolve().name}.pyz"
+    _write_archive(bundle, folder, [name for name in selection.files if name != ARCHIVE_MANIFEST], generated)
+    _report(*contents.describe_project_bundle(folder, selection))
+    _import_tasks(lambda: load(str(bundle), may_be_replaced=False), bundle, folder / entry)
+    with ZipFile(bundle, "a") as packed:
+        packed.writestr(_describe_member(ARCHIVE_MANIFEST, 0o644), render_manifest(folder.resolve().name))
+    return bundle
 
 
-def _pack_folder_as_executable(folder: Path, output: Path, scratch: Path) -> bytes:
+def _pack_folder_as_executable(folder: Path, entry: str, selection: Selection, scratch: Path) -> Path:
     """Import a copy of what the bundle will have, as a worker does, and pack it."""
-    entry = _find_entry(folder, project.ENTRY_FILES)
     source = (folder / entry).read_bytes()
     tree = ast.parse(source, str(folder / entry))
-    selection = project.select_files(folder, output)
-    if not project.imports_own_modules(tree, entry, selection.files):
-        others = [name for name in selection.files if name != entry]
-        for name in project.find_mentioned_files(tree, others):
-            _report(
-                f"warning: {name} is not packed, because {entry} imports none of the project's modules; read "
-                "it in a second module"
-            )
-        _import_tasks(lambda: load(shutil.copy(str(folder / entry), str(scratch))), scratch, folder / entry)
-        return pack_executable(source, render_manifest(entry))
-    archive = _build_archive(folder, selection.files, {})
-    extract_archive(archive, str(scratch))
-    _import_tasks(lambda: load_project(str(scratch), entry), scratch, folder / entry)
-    _report_selection(folder, selection)
-    header = FILES_PREFIX + f"{FILES_VERSION} {entry} {len(archive)} {sha256(archive).hexdigest()}\n".encode()
-    return pack_executable(source, render_manifest(entry), header + archive)
+    if imports_own_modules(tree, entry, selection.files):
+        _report(*contents.describe_project_bundle(folder, selection))
+        return _pack_files_as_executable(folder, entry, selection.files, scratch)
+    mentioned = find_mentioned_files(tree, selection.files)
+    _report(*contents.describe_module_bundle(folder, selection, entry, mentioned))
+    if selection.included:
+        return _pack_files_as_executable(folder, entry, [entry, *selection.included], scratch)
+    _import_tasks(lambda: load(shutil.copy(str(folder / entry), str(scratch))), scratch, folder / entry)
+    bundle = scratch / "bundle"
+    bundle.write_bytes(pack_executable(source, render_manifest(entry)))
+    return bundle
+
+
+def _pack_files_as_executable(folder: Path, entry: str, files: list[str], scratch: Path) -> Path:
+    _check_size(folder, files, _MAX_EXECUTABLE_GIB)
+    archive = scratch / "files.zip"
+    _write_archive(archive, folder, files, {})
+    copy = scratch / "files"
+    extract_archive(str(archive), str(copy))
+    _import_tasks(lambda: load_project(str(copy), entry), copy, folder / entry)
+    header = f"{FILES_VERSION} {entry} {archive.stat().st_size} {_hash_file(archive).hex()}\n"
+    bundle = scratch / "bundle"
+    with bundle.open("wb") as out, archive.open("rb") as packed:
+        out.write(_LAUNCHER + FILES_PREFIX + header.encode())
+        shutil.copyfileobj(packed, out)
+        out.flush()
+        out.write(_build_tail((copy / entry).read_bytes(), render_manifest(entry), _hash_file(bundle)))
+    return bundle
+
+
+def _hash_file(path: Path) -> bytes:
+    digest = sha256()
+    with path.open("rb") as file:
+        while chunk := file.read(CHUNK_BYTES):
+            digest.update(chunk)
+    return digest.digest()
+
+
+def _check_size(folder: Path, files: list[str], limit_gib: int) -> None:
+    sizes = {name: (folder / name).stat().st_size for name in files}
+    total = sum(sizes.values())
+    if total >= limit_gib * 2**30:
+        raise PackError(
+            f"the files of this bundle must total less than {limit_gib} GiB, got {total:,} bytes; leave some "
+            f"out with --exclude. The largest are {contents.describe_largest_folders(sizes)}"
+        )
 
 
 def _pack_file(file: Path, output: Path) -> bytes:
@@ -220,38 +260,21 @@ def _describe_import_error(error: BaseException, root: Path, entry: Path) -> str
     return message
 
 
-def _report_selection(folder: Path, selection: project.Selection) -> None:
-    if selection.left_out:
-        _report(f"left out: {_abbreviate_names(selection.left_out)}")
-    hidden = [
-        name for name in selection.files if "/." in f"/{name}" and not name.endswith(_USUAL_HIDDEN_FILES)
-    ]
-    if hidden:
-        _report(f"warning: the bundle has hidden files: {_abbreviate_names(hidden)}")
-    ignored = project.find_git_ignored_files(folder, selection.files)
-    if ignored:
-        _report(f"warning: the bundle has files that Git ignores: {_abbreviate_names(ignored)}")
+def _report(*lines: str) -> None:
+    sys.stderr.writelines(f"{line}\n" for line in lines)
 
 
-def _abbreviate_names(names: list[str]) -> str:
-    rest = len(names) - _MAX_LISTED_FILES
-    return ", ".join(names[:_MAX_LISTED_FILES]) + (f" and {rest} more" if rest > 0 else "")
-
-
-def _report(line: str) -> None:
-    sys.stderr.write(f"{line}\n")
-
-
-def _write_atomically(output: Path, data: bytes) -> None:
+def _copy_atomically(bundle: Path, output: Path) -> None:
     if output.exists() and not output.is_file():  # Such as /dev/stdout.
-        output.write_bytes(data)
+        with bundle.open("rb") as file, output.open("wb") as out:
+            shutil.copyfileobj(file, out)
         return
     target = output.resolve()
     target.parent.mkdir(parents=True, exist_ok=True)
     temporary = target.with_name(f".{target.name}.{os.getpid()}")
     try:
-        temporary.write_bytes(data)
-        if data.startswith(_LAUNCHER):
+        shutil.copyfile(bundle, temporary)
+        if output.suffix not in (".py", ".pyz"):
             temporary.chmod(0o755)
         elif target.exists():
             shutil.copymode(target, temporary)
@@ -260,12 +283,24 @@ def _write_atomically(output: Path, data: bytes) -> None:
         temporary.unlink(missing_ok=True)
 
 
-def _pack_tasks(tasks: Path, output: Path) -> bytes:
+def _pack_tasks(tasks: Path, output: Path, patterns: Patterns, scratch: Path) -> Path:
+    """Return a bundle in *scratch* that has the format of *output*."""
     if not tasks.is_dir():
-        return _pack_file(tasks, output)
-    pack = _pack_folder_as_archive if output.suffix == ".pyz" else _pack_folder_as_executable
-    with tempfile.TemporaryDirectory() as scratch:
-        return pack(tasks, output, Path(scratch))
+        bundle = scratch / "bundle"
+        bundle.write_bytes(_pack_file(tasks, output))
+        return bundle
+    is_archive = output.suffix == ".pyz"
+    entry = _find_entry(tasks, ("__main__.py", *project.ENTRY_FILES) if is_archive else project.ENTRY_FILES)
+    if project.matches_patterns(entry, patterns.exclude) and entry not in patterns.include:
+        raise PackError(f"--exclude matches {entry}, which registers the tasks; add --include {entry}")
+    selection = project.select_files(tasks, output, patterns)
+    _report(*contents.describe_unused_patterns(selection, patterns))
+    pack = _pack_folder_as_archive if is_archive else _pack_folder_as_executable
+    return pack(tasks, entry, selection, scratch)
+
+
+def _normalize_patterns(values: list[str]) -> tuple[str, ...]:
+    return tuple(os.path.normpath(value) for value in values if value)
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -281,16 +316,24 @@ def main(argv: list[str] | None = None) -> int:
     )
     parser.add_argument("tasks", type=Path, help="the Python file that registers the tasks, or its folder")
     parser.add_argument("-o", "--output", type=Path, required=True, help="where to write the bundle")
+    for option, action in (("--include", "also pack"), ("--exclude", "leave out")):
+        text = f"{action} the paths in the folder that match this fnmatch pattern; can be repeated"
+        parser.add_argument(option, action="append", default=[], metavar="PATTERN", help=text)
     options = parser.parse_args(argv)
+    patterns = Patterns(_normalize_patterns(options.include), _normalize_patterns(options.exclude))
     # The program may change the working directory when it is imported.
     tasks, output = Path(os.path.abspath(options.tasks)), Path(os.path.abspath(options.output))
     if not tasks.exists():
         parser.error(f"{options.tasks} does not exist")
     if output.suffix == (".py" if tasks.is_dir() else ".pyz"):
         parser.error("a .py requires a file, and a .pyz requires a folder")
+    if any(patterns) and not tasks.is_dir():
+        parser.error("--include and --exclude require a folder")
     try:
-        data = _pack_tasks(tasks, output)
-        _write_atomically(output, data)
+        with tempfile.TemporaryDirectory() as scratch:
+            bundle = _pack_tasks(tasks, output, patterns, Path(scratch))
+            size = bundle.stat().st_size
+            _copy_atomically(bundle, output)
     except SyntaxError as error:
         _report(f"{error.filename}:{error.lineno}: {type(error).__name__}: {error.msg}")
         return 1
@@ -299,7 +342,7 @@ def main(argv: list[str] | None = None) -> int:
         return 1
     if DAGS and output.suffix:
         _report(f"warning: Airflow ignores Dags in {options.output}, because it has an extension")
-    sys.stdout.write(f"{options.output}: {len(data)} bytes, {len(REGISTRY)} tasks\n")
+    sys.stdout.write(f"{options.output}: {size} bytes, {len(REGISTRY)} tasks\n")
     return 0
 
 

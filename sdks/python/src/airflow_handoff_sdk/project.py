@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import ast
 import os
-import subprocess
-import tempfile
+from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import NamedTuple
 from zipfile import BadZipFile, ZipFile
 
-from airflow_handoff_sdk.loading import IMPORT_FOLDERS, MAGIC
+from airflow_handoff_sdk.ignored import find_git_ignored_files
+from airflow_handoff_sdk.loading import MAGIC
 
 ARCHIVE_MANIFEST = "airflow-metadata.yaml"
 #: The files that can register a project's tasks, in the order of precedence.
@@ -19,32 +18,107 @@ _VERSION_CONTROL = (".git", ".hg", ".svn", ".bzr", ".jj")
 _CACHES = ("__pycache__", ".pytest_cache", ".mypy_cache", ".ruff_cache", ".hypothesis", ".tox", ".nox")
 #: A folder with one of these is a virtual environment or a cache.
 _MARKERS = ("pyvenv.cfg", "conda-meta", "CACHEDIR.TAG")
+#: The usual names of files with credentials. None of them may match a module or a certificate.
+CREDENTIAL_NAMES = (
+    *("*.env", ".netrc", ".pgpass", ".pypirc", "*.tfstate", "*.tfstate.backup"),
+    *("id_rsa", "id_dsa", "id_ecdsa", "id_ed25519", "*.key", "key.pem", "*priv*key.pem"),
+    *("credentials", "*credentials.json", "*service[-_]account*.json", "client_secret*.json"),
+    *("secrets.json", "secrets.toml", "secrets.yaml", "secrets.yml"),
+)
+
+
+class Patterns(NamedTuple):
+    """The values of ``--include`` and ``--exclude``, as normalized paths in the project."""
+
+    include: tuple[str, ...] = ()
+    exclude: tuple[str, ...] = ()
 
 
 class Selection(NamedTuple):
-    """The paths in a project, relative to its folder. A folder that is left out ends with a slash."""
+    """The paths in a project, relative to its folder.
+
+    :param files: what a bundle with several modules has.
+    :param included: those of *files* that ``--include`` asks for.
+    :param ignored: those of *files* that Git ignores.
+    :param credentials: the credentials that are left out because Git ignores them.
+    :param left_out: whatever else is left out. A folder ends with a slash.
+    """
 
     files: list[str]
+    included: list[str]
+    ignored: list[str]
+    credentials: list[str]
     left_out: list[str]
 
 
-def select_files(project: Path, output: Path) -> Selection:
-    """Return the readable files but ``.env*``, version control, virtual environments, caches and bundles."""
-    selection = Selection([], [])
+def select_files(project: Path, output: Path, patterns: Patterns) -> Selection:
+    """Decide for each file of a project whether it belongs in the bundle *output*."""
+    found, left_out = _walk_project(project, output, patterns)
+    included = {name for name in found if _is_included(project, name, patterns)}
+    ignored = set(find_git_ignored_files(project, found))
+    credentials = {name for name in ignored - included if is_credential(project / name)}
+    return Selection(
+        files=[name for name in found if name not in credentials],
+        included=sorted(included),
+        ignored=sorted(ignored - credentials),
+        credentials=sorted(credentials),
+        left_out=left_out,
+    )
 
-    def add_folder(folder: Path, ancestors: tuple[Path, ...]) -> None:
+
+def matches_patterns(name: str, patterns: tuple[str, ...]) -> bool:
+    """Return whether a pattern matches a path, or one of its folders."""
+    paths = [str(path) for path in (Path(name), *Path(name).parents) if path.name]
+    return any(pattern in (path, ".") or fnmatchcase(path, pattern) for pattern in patterns for path in paths)
+
+
+def is_credential(path: Path) -> bool:
+    """Return whether a file, or the target of this link, is named like credentials."""
+    names = {path.name.lower(), path.resolve().name.lower()}
+    return any(fnmatchcase(name, pattern) for name in names for pattern in CREDENTIAL_NAMES)
+
+
+def _walk_project(project: Path, output: Path, patterns: Patterns) -> tuple[list[str], list[str]]:
+    """Return the files that may be packed, and the paths that are left out."""
+    files: list[str] = []
+    left_out: list[str] = []
+
+    def add_folder(folder: Path, ancestors: tuple[Path, ...], *, is_default: bool) -> None:
         for path in sorted(folder.iterdir()):
             name = path.relative_to(project).as_posix()
-            is_candidate = os.access(path, os.R_OK) and not _is_private(path)
-            if is_candidate and path.is_file() and not _is_bundle(path, output):
-                selection.files.append(name)
-            elif is_candidate and path.is_dir() and _is_project_folder(path, ancestors):
-                add_folder(path, (*ancestors, path.resolve()))
+            if not os.access(path, os.R_OK) or path.resolve() in (output.resolve(), *ancestors):
+                left_out.append(name + "/" * os.path.isdir(path))
+                continue
+            is_allowed = not matches_patterns(name, patterns.exclude) and _is_project_path(path, ancestors)
+            is_named = any(f"{pattern}/".startswith(f"{name}/") for pattern in patterns.include)
+            is_wanted = is_default or _is_included(project, name, patterns)
+            if path.is_dir() and (is_named or is_allowed):
+                add_folder(path, (*ancestors, path.resolve()), is_default=is_default and is_allowed)
+            elif path.is_file() and (name in patterns.include or (is_allowed and is_wanted)):
+                files.append(name)
             elif path.name != "__pycache__":
-                selection.left_out.append(name + "/" * os.path.isdir(path))
+                left_out.append(name + "/" * path.is_dir())
 
-    add_folder(project, (project.resolve(),))
-    return selection
+    add_folder(project, (project.resolve(),), is_default=True)
+    return files, left_out
+
+
+def _is_included(project: Path, name: str, patterns: Patterns) -> bool:
+    """Return whether ``--include`` asks for a file. One that may be secret needs its exact path."""
+    if name in patterns.include:
+        return True
+    if not matches_patterns(name, patterns.include) or is_credential(project / name):
+        return False
+    return not any(_is_private(project / path) for path in (Path(name), *Path(name).parents) if path.name)
+
+
+def _is_project_path(path: Path, ancestors: tuple[Path, ...]) -> bool:
+    """Return False for ``.env*``, version control, virtual environments, caches and bundles."""
+    if _is_private(path):
+        return False
+    if path.is_dir():
+        return _is_project_folder(path, ancestors)
+    return path.is_file() and not _is_bundle(path)
 
 
 def _is_private(path: Path) -> bool:
@@ -59,17 +133,13 @@ def _is_project_folder(path: Path, ancestors: tuple[Path, ...]) -> bool:
         return True
     # A link to a package or within the project is part of the program, unlike one to a volume with data.
     target = path.resolve()
-    if target in ancestors:
-        return False
     if ancestors[0] in target.parents:
         folders = [folder for folder in (target, *target.parents) if ancestors[0] in folder.parents]
         return all(not _is_private(folder) and _is_project_folder(folder, ancestors) for folder in folders)
     return any(path.glob("*.py"))
 
 
-def _is_bundle(path: Path, output: Path) -> bool:
-    if path.resolve() == output.resolve():
-        return True
+def _is_bundle(path: Path) -> bool:
     if path.suffix == ".pyz":
         try:
             with ZipFile(path) as archive:
@@ -81,69 +151,3 @@ def _is_bundle(path: Path, output: Path) -> bool:
             return path.parent.name == "bundles" and b"# airflowMetadata=" in file.read(4096)
         file.seek(max(0, path.stat().st_size - len(MAGIC)))
         return file.read() == MAGIC
-
-
-def find_git_ignored_files(project: Path, files: list[str]) -> list[str]:
-    """Return those of *files* that Git ignores, or would once the project is a repository."""
-    command = ["ls-files", "-z", "--others", "--ignored", "--exclude-standard"]
-    try:
-        output = _run_git(project, *command)
-        if output is None and (project / ".gitignore").is_file():
-            with tempfile.TemporaryDirectory() as repository:
-                _run_git(project, f"--git-dir={repository}", "--work-tree=.", "init")
-                output = _run_git(project, f"--git-dir={repository}", "--work-tree=.", *command)
-    except OSError:  # Git is not installed.
-        return []
-    ignored = set(os.fsdecode(output or b"").split("\0"))
-    return [name for name in files if name in ignored]
-
-
-def _run_git(folder: Path, *arguments: str) -> bytes | None:
-    process = subprocess.run(["git", *arguments], cwd=folder, capture_output=True, check=False)  # noqa: S603, S607
-    return None if process.returncode else process.stdout
-
-
-def imports_own_modules(entry: ast.Module, entry_name: str, files: list[str]) -> bool:
-    """Return whether the entry file may import another of the project's modules, also inside a function."""
-    own_names = _list_top_level_modules([name for name in files if name != entry_name])
-    for node in ast.walk(entry):
-        names = _list_imported_names(node)
-        if names is None:  # The name is computed. The starter's Dag file and tests are not candidates.
-            names = [
-                name for name in own_names if name not in ("dag", "conftest") and not name.startswith("test")
-            ]
-        if any(name.partition(".")[0] in own_names for name in names):
-            return True
-    return False
-
-
-def _list_top_level_modules(files: list[str]) -> set[str]:
-    modules = [name for name in files if name.endswith((".py", ".so"))]
-    return {
-        name[len(folder) :].partition("/")[0].partition(".")[0]
-        for folder in IMPORT_FOLDERS
-        for name in modules
-        if name.startswith(folder)
-    }
-
-
-def _list_imported_names(node: ast.AST) -> list[str] | None:
-    if isinstance(node, ast.Import):
-        return [alias.name for alias in node.names]
-    if isinstance(node, ast.ImportFrom):
-        return [node.module] if node.module and not node.level else None
-    if not isinstance(node, ast.Call):
-        return []
-    if (getattr(node.func, "attr", None) or getattr(node.func, "id", None)) not in (
-        "import_module",
-        "__import__",
-    ):
-        return []
-    return [str(node.args[0].value)] if node.args and isinstance(node.args[0], ast.Constant) else None
-
-
-def find_mentioned_files(entry: ast.Module, files: list[str]) -> list[str]:
-    """Return the files whose names are among the strings of the entry file."""
-    strings = {node.value for node in ast.walk(entry) if isinstance(node, ast.Constant)}
-    names = {os.path.basename(string) for string in strings if isinstance(string, str)}
-    return [name for name in files if "." in name and os.path.basename(name) in names]

@@ -173,3 +173,7 @@ def _handle_startup(comm: socket.socket, load_error: BaseException | None) -> in
 
 if __name__ == "__main__":
     sys.exit(main())
+elif __name__ == "__mp_main__":  # A child that multiprocessing has started with spawn or forkserver.
+    from airflow_handoff_sdk.children import install_program_importer
+
+    install_program_importer()

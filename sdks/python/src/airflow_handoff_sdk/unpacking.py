@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 #: The file that lists the unpacked files. A process that uses them holds a shared lock on it.
 _INDEX = "index"
 _FILES = "files"
+CHUNK_BYTES = 1024 * 1024
 _KEEP_SECONDS = 24 * 3600
 
 
@@ -24,18 +25,17 @@ def unpack_files(bundle: BinaryIO, length: int, digest: str) -> str:
     cache = _find_cache()
     folder = os.path.join(cache, digest)
     if not _claim_folder(folder):
-        _write_folder(folder, _read_archive(bundle, length, digest))
+        _write_folder(folder, bundle, length, digest)
         _claim_folder(folder)
         _remove_unused_folders(cache)
     return os.path.join(folder, _FILES)
 
 
-def extract_archive(archive: bytes, folder: str) -> list[str]:
+def extract_archive(archive: str, folder: str) -> list[str]:
     """Write the files of an archive and return their names. They are read-only, because tasks share them."""
-    import io
     from zipfile import ZipFile
 
-    with ZipFile(io.BytesIO(archive)) as packed:
+    with ZipFile(archive) as packed:
         members = [member for member in packed.infolist() if not member.is_dir()]
         for member in members:
             os.chmod(packed.extract(member, folder), 0o444 | (member.external_attr >> 16 & 0o111))
@@ -95,20 +95,25 @@ def _build_index(folder: str, names: list[bytes]) -> bytes:
     return b"\0".join(entries)
 
 
-def _read_archive(bundle: BinaryIO, length: int, digest: str) -> bytes:
+def _copy_archive(bundle: BinaryIO, length: int, digest: str, target: str) -> None:
     from hashlib import sha256
 
-    archive = bundle.read(length)
-    if sha256(archive).hexdigest() != digest:
+    actual = sha256()
+    with open(target, "wb") as archive:
+        while chunk := bundle.read(min(CHUNK_BYTES, length - archive.tell())):
+            actual.update(chunk)
+            archive.write(chunk)
+    if actual.hexdigest() != digest:
         raise ValueError("invalid bundle: its files were changed after packing, or while they were read")
-    return archive
 
 
-def _write_folder(folder: str, archive: bytes) -> None:
+def _write_folder(folder: str, bundle: BinaryIO, length: int, digest: str) -> None:
     """Create a folder in one step. Other processes may be doing the same."""
     import tempfile
 
     with tempfile.TemporaryDirectory(dir=os.path.dirname(folder)) as scratch:
+        archive = os.path.join(scratch, "files.zip")
+        _copy_archive(bundle, length, digest, archive)
         new_folder = os.path.join(scratch, "new")
         names = extract_archive(archive, os.path.join(new_folder, _FILES))
         with open(os.path.join(new_folder, _INDEX), "wb") as index:

@@ -10,9 +10,7 @@ expect:
       state: success
       states:
         extract: success
-        scale[2]: success
         total: success
         choose: success
         large: success
-        small: skipped
         end.close: success

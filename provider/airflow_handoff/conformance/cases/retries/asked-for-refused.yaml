@@ -2,7 +2,7 @@ why: If the API server denies the report of a retry, the program must not exit a
 spec: reference/messages.md#errorresponse
 proves: up_for_retry
 negative: true
-task: retry_later
+task: fail
 start: {should_retry: true, max_tries: 1}
 misbehave:
 - {'on': RetryTask, do: error}
