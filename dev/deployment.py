@@ -35,6 +35,7 @@ from airflow.utils.state import State
 from sqlalchemy import delete, select
 from starlette.testclient import TestClient
 
+from dev.process_state import create_process_state, switch_process
 from dev.receivers import build_smtp_environment, run_mail_server
 from dev.slack_workspace import SIGNING_SECRET, serve_workspace
 
@@ -96,6 +97,16 @@ def start(database_url: str) -> Iterator[Deployment]:
         client = TestClient(create_app(), base_url=BASE_URL, follow_redirects=False)
         with client, time_machine.travel(datetime.now(timezone.utc).timestamp()) as clock:
             yield Deployment(client, clock, emails, slack)
+
+
+def _prepare_dag(dag):
+    """Check a Dag and apply the cluster policies, as ``DagBag`` does."""
+    dag.validate()
+    dag.resolve_template_files()
+    settings.dag_policy(dag)
+    for task in dag.tasks:
+        settings.task_policy(task)
+    return dag
 
 
 class Deployment:
@@ -201,8 +212,11 @@ class Deployment:
         from airflow.dag_processing.collection import update_dag_parsing_results_in_db as store
         from airflow.serialization.serialized_objects import LazyDeserializedDAG
 
-        parse = dag if callable(dag) else lambda: dag
-        parsed = parse()
+        def parse():
+            return _prepare_dag(dag()) if callable(dag) else dag
+
+        with switch_process(create_process_state()):
+            parsed = _prepare_dag(dag() if callable(dag) else dag)
         self.dags[parsed.dag_id], self._parsers[parsed.dag_id] = parsed, parse
         parsed.relative_fileloc, parsed.is_paused_upon_creation = "dags.py", False
         extra = {"files_parsed": set()} if "files_parsed" in inspect.signature(store).parameters else {}
@@ -335,13 +349,19 @@ class Deployment:
             headers = {name: value for name, value in response.headers.items() if name not in _ENCODING}
             return _httpx.Response(response.status_code, content=response.content, headers=headers)
 
+        def forward_as_server(request):
+            with switch_process(server_state):
+                return forward(request)
+
         with create_session(scoped=False) as session:
             queued = session.get(TaskInstance, ti.id)
             queued.state, queued.queued_dttm = "queued", datetime.now(timezone.utc)
         token = _jwt_generator().generate({"sub": str(ti.id), "scope": "execution"})
-        transport = _httpx.MockTransport(forward)
+        transport = _httpx.MockTransport(forward_as_server)
         client = sdk_client.Client(base_url=f"{BASE_URL}/execution/", token=token, transport=transport)
-        task = self._parsers[ti.dag_id]().get_task(ti.task_id)
+        worker_state = create_process_state()
+        with switch_process(worker_state):
+            task = self._parsers[ti.dag_id]().get_task(ti.task_id)
         fields = {
             name: getattr(ti, name) for name in sdk_models.TaskInstance.model_fields if hasattr(ti, name)
         }
@@ -349,8 +369,7 @@ class Deployment:
             fields["map_index"] = -1
         with (
             mock.patch.object(InProcessTestSupervisor, "_api_client", return_value=client),
-            # In one long-lived process, the masker would recompile every link that was ever signed.
-            mock.patch("airflow.sdk.log.mask_secret"),
+            switch_process(worker_state) as server_state,
             mock.patch("tenacity.nap.time"),
         ):
             try:

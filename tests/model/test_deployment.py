@@ -7,6 +7,8 @@ from types import SimpleNamespace
 import pytest
 from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import DAG, task, task_group
+from airflow.sdk._shared.secrets_masker import redact
+from airflow.sdk.log import mask_secret
 from starlette.responses import JSONResponse
 from starlette.testclient import TestClient
 
@@ -84,3 +86,21 @@ def test_a_worker_runs_a_task_only_if_it_may_start(airflow, monkeypatch, status,
     airflow.advance(dag.dag_id)
     assert states(airflow, dag) == [expected]
     assert bool(calls) == (expected == "success")
+
+
+def test_only_the_worker_that_has_read_a_secret_masks_it(airflow):
+    in_workers, in_server = [], set()
+
+    def read_secret():
+        in_workers.append(redact("made-up-secret"))
+        mask_secret("made-up-secret")
+        in_workers.append(redact("made-up-secret"))
+
+    with DAG("deployment_secrets") as dag:
+        task(task_id="first")(read_secret)()
+        task(task_id="second")(read_secret)()
+    trigger(airflow, dag)
+    for ti in airflow.schedule(dag.dag_id):
+        airflow.execute(ti, before_call=lambda: in_server.add(redact("made-up-secret")))
+    assert in_workers == ["made-up-secret", "***"] * 2
+    assert in_server == {"made-up-secret"}

@@ -272,7 +272,6 @@ def test_answer_does_not_move_to_another_item_of_a_literal_list(airflow, items, 
         def add_tasks():
             ask = ApprovalOperator.partial(task_id="ask").expand(subject=[*items])
             ask >> pay.expand(value=[*items])
-            ask.dag.resolve_template_files()  # A mapped task gets its record when a DagBag does this.
 
         return add_tasks
 
