@@ -7,7 +7,8 @@ ID can be reused, SQLite also reuses ``dag_run.id``, and Airflow 3.4 labels a cl
 from __future__ import annotations
 
 import importlib
-from collections.abc import Iterable, Mapping
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
@@ -15,19 +16,24 @@ from uuid import UUID
 
 from airflow import settings
 from airflow.models.taskinstance import TaskInstance as TI
-from sqlalchemy import JSON, select, type_coerce
+from airflow.utils.session import create_session
+from sqlalchemy import JSON, func, insert, select, type_coerce
 
 from airflow_handoff._schema import envelopes, keys
 from airflow_handoff._store import dags
 from airflow_handoff._store.records import (
     RequestRecord,
     RequestRow,
+    build_iteration_column,
+    build_map_index_column,
     list_row_columns,
     parse_request_row,
     to_id_column_type,
 )
-from airflow_handoff._store.sql import open_read_session
+from airflow_handoff._store.sql import fetch_rows, open_read_session
 from airflow_handoff.compat.versions import HAS_REGIONS
+
+_RECORDS_PER_QUERY = 100
 
 
 @dataclass(frozen=True)
@@ -71,8 +77,27 @@ class Attempts:
 
 def read_attempts(record: RequestRecord) -> Attempts:
     """Read the attempts of a task instance."""
-    attempts = _read_unsorted_attempts(record)
-    attempts.sort(key=lambda attempt: (attempt.try_number, attempt.id == record.ti_id))
+    return _split_at_last_clear(record, _read_sorted_attempts([record]).get(record.ti_id, []))
+
+
+def read_attempt_ids_by_request(records: Sequence[RequestRecord]) -> dict[str, list[list[str]]]:
+    """Map each current attempt to all attempts of its task instance, oldest first and split at each clear."""
+    attempts_by_id: dict[str, list[Attempt]] = {}
+    for start in range(0, len(records), _RECORDS_PER_QUERY):
+        attempts_by_id |= _read_sorted_attempts(records[start : start + _RECORDS_PER_QUERY])
+    ids_by_request = {}
+    for record in records:
+        requests: list[list[str]] = []
+        remaining: Sequence[Attempt] = attempts_by_id.get(record.ti_id, ())
+        while remaining:
+            attempts = _split_at_last_clear(record, remaining)
+            requests.insert(0, [attempt.id for attempt in attempts.current])
+            remaining = attempts.cleared
+        ids_by_request[record.ti_id] = requests or [[record.ti_id]]
+    return ids_by_request
+
+
+def _split_at_last_clear(record: RequestRecord, attempts: Sequence[Attempt]) -> Attempts:
     first_current = max(len(attempts) - 1, 0)
     is_mutated = first_current > 0 and _may_have_mutated_tries(record, attempts[0])
     is_retry = _is_mutated_retry if is_mutated else _is_retry
@@ -94,24 +119,27 @@ def _read_retries(record: RequestRecord, attempt: Attempt) -> int:
     return dags.read_retries(record.dag_id, str(attempt.dag_version_id), record.task_id)
 
 
-def _read_unsorted_attempts(record: RequestRecord) -> list[Attempt]:
+def _read_sorted_attempts(records: Sequence[RequestRecord]) -> dict[str, list[Attempt]]:
+    """Return the attempts of each task instance that still exists, by the ID of its current one."""
     key_names = ["dag_id", "run_id", "task_id"]
     if HAS_REGIONS:
         key_names += ["region_id", "region_index"]
     else:
         key_names.append("map_index")
     ti_columns = TI.__table__.c
-    key_query = select(*(ti_columns[name] for name in key_names))
-    attempts: list[Attempt] = []
+    key_query = select(ti_columns.id, *(ti_columns[name] for name in key_names)).where(
+        ti_columns.id.in_([to_id_column_type(TI.id, record.ti_id) for record in records])
+    )
+    attempts_by_key = defaultdict[tuple[Any, ...], list[Attempt]](list)
     with open_read_session() as session:
-        key = session.execute(
-            key_query.where(ti_columns.id == to_id_column_type(TI.id, record.ti_id))
-        ).one_or_none()
-        if key is None:
-            return []
+        keys_by_id = {str(ti_id): tuple(key) for ti_id, *key in session.execute(key_query)}
+        if not keys_by_id:
+            return {}
+        values_by_name = dict(zip(key_names, zip(*keys_by_id.values(), strict=True), strict=True))
         for id_column in _list_attempt_id_columns():
             columns = id_column.table.c
             query = select(
+                *(columns[name] for name in key_names),
                 id_column,
                 columns.try_number,
                 columns.max_tries,
@@ -121,9 +149,14 @@ def _read_unsorted_attempts(record: RequestRecord) -> list[Attempt]:
                 type_coerce(columns.next_kwargs, JSON),
                 columns.start_date,
             )
-            query = query.where(*(columns[name] == getattr(key, name) for name in key_names))
-            attempts += [Attempt(str(ti_id), *fields) for ti_id, *fields in session.execute(query)]
-    return attempts
+            # SQLite would use no index for a list of tuples.
+            query = query.where(*(columns[name].in_(set(values)) for name, values in values_by_name.items()))
+            for row in session.execute(query):
+                ti_id, *fields = row[len(key_names) :]
+                attempts_by_key[tuple(row[: len(key_names)])].append(Attempt(str(ti_id), *fields))
+    for attempts in attempts_by_key.values():
+        attempts.sort(key=lambda attempt: (attempt.try_number, attempt.id in keys_by_id))
+    return {ti_id: attempts_by_key[key] for ti_id, key in keys_by_id.items()}
 
 
 def _is_retry(record: RequestRecord, previous: Attempt, attempt: Attempt) -> bool:
@@ -179,6 +212,40 @@ def read_latest_row(record: RequestRecord, attempts: Iterable[Attempt]) -> Reque
         return max(
             map(parse_request_row, session.execute(query)), key=lambda row: row.created_at, default=None
         )
+
+
+def copy_latest_row(record: RequestRecord) -> None:
+    """Give a retry that has no HITL row that of its request, as Airflow did before 3.4.
+
+    Airflow lists only the rows of current attempts, so the request still appears once.
+    """
+    from airflow.models.hitl import HITLDetail
+
+    table: Any = HITLDetail.__table__
+    ids = [to_id_column_type(TI.id, attempt.id) for attempt in read_attempts(record).current]
+    own_id = to_id_column_type(TI.id, record.ti_id)
+    with create_session(scoped=False) as session:
+        rows = session.execute(select(table).where(table.c.ti_id.in_(ids))).all()
+        if rows and all(row.ti_id != own_id for row in rows):
+            latest_row = max(rows, key=lambda row: row.created_at)
+            values = {name: value for name, value in latest_row._mapping.items() if value is not None}
+            session.execute(insert(table).values({**values, "ti_id": own_id}))
+
+
+def read_successful_instances(record: RequestRecord, task_ids: Iterable[str]) -> list[tuple[str, int]]:
+    """Return the task ID and map index of those tasks in a request's run that succeeded in any attempt."""
+    filters = {"dag_id": record.dag_id, "run_id": record.run_id, "state": "success"}
+    names = list(task_ids)
+    query = select(TI.task_id, build_map_index_column()).select_from(TI).filter_by(**filters)
+    query = query.where(TI.task_id.in_(names))
+    if record.iteration:
+        query = query.where(func.coalesce(build_iteration_column(), record.iteration) == record.iteration)
+    rows = fetch_rows(query.execution_options(include_all_attempts=True))
+    for id_column in _list_attempt_id_columns()[1:]:
+        columns = id_column.table.c
+        query = select(columns.task_id, columns.map_index).filter_by(**filters)
+        rows += fetch_rows(query.where(columns.task_id.in_(names)))
+    return sorted({(task_id, map_index) for task_id, map_index in rows})
 
 
 def _list_attempt_id_columns() -> list[Any]:

@@ -7,17 +7,19 @@ from typing import TYPE_CHECKING, Any
 
 from airflow.models.log import Log
 from airflow.models.taskinstance import TaskInstance as TI
-from sqlalchemy import and_, or_, select
+from sqlalchemy import Text, and_, cast, false, func, or_, select
 from sqlalchemy.orm import aliased
 
 from airflow_handoff._schema.keys import Event
-from airflow_handoff._store.records import build_map_index_column
+from airflow_handoff._store.records import build_iteration_column, build_map_index_column
 from airflow_handoff._store.sql import (
+    get_dialect,
     match_json_substring,
     match_substring,
     select_json_between,
     select_text_after,
 )
+from airflow_handoff.compat.versions import HAS_REGIONS
 
 if TYPE_CHECKING:
     from sqlalchemy.sql import ColumnElement
@@ -34,10 +36,54 @@ def match_same_task(left: Any, right: Any) -> tuple[Any, ...]:
 
 
 def match_retry(log_table: Any, earlier_table: Any) -> ColumnElement[bool]:
-    """Match the entries that name the attempt of another entry, as those of its retries do."""
+    """Match the entries that list the attempt of another entry, as those of its retries do."""
     earlier_id = select_attempt_id(earlier_table)
-    # Some entries of version 1 have no ID.
-    return and_(earlier_id != "", log_table.extra.contains(earlier_id))
+    return and_(
+        log_table.try_number > earlier_table.try_number,
+        log_table.event != Event.ANSWER,  # It has no such list, but its form values could imitate one.
+        earlier_id != "",  # Some entries of version 1 have no ID.
+        select_json_between(log_table.extra, '"attempts": [', "]").contains(earlier_id),
+    )
+
+
+def select_comparable_ids(log_table: Any) -> tuple[Any, Any]:
+    """Select the IDs of the current attempt and of an entry's attempt, in the same spelling."""
+    if get_dialect() == "postgresql":
+        return cast(TI.id, Text), select_attempt_id(log_table)
+    return func.replace(TI.id, "-", ""), func.replace(select_attempt_id(log_table), "-", "")
+
+
+def match_current_attempt(log_table: Any) -> Any:
+    """Match the entries that have the ID of the current attempt."""
+    current_id, logged_id = select_comparable_ids(log_table)
+    return current_id == logged_id
+
+
+def match_answered_row(log_table: Any) -> ColumnElement[bool]:
+    """Match the entries of a task that were written since its HITL row, if that is answered.
+
+    Before Airflow 3.4, a cleared or retried task gets a new ID and keeps its row until it asks again.
+    """
+    from airflow.models.hitl import HITLDetail
+
+    return and_(
+        HITLDetail.responded_at.is_not(None),
+        HITLDetail.created_at <= log_table.dttm,
+        build_map_index_column() == log_table.map_index,
+        build_iteration_column().is_(None),
+    )
+
+
+def match_attempt_of_row(log_table: Any) -> ColumnElement[bool]:
+    """Match those entries of a task instance whose attempt has its HITL row."""
+    # Some entries of version 1 have no ID. An older one belongs to a deleted run with the same ID.
+    has_same_number = and_(
+        select_attempt_id(log_table) == "",
+        log_table.try_number == TI.try_number,
+        TI.start_date.is_(None) | (log_table.dttm >= TI.start_date),
+    )
+    is_inherited = false() if HAS_REGIONS else match_answered_row(log_table)
+    return or_(match_current_attempt(log_table), is_inherited, has_same_number)
 
 
 def match_tasks_with_answer(match_answer: Callable[[Any], Any]) -> ColumnElement[bool]:
@@ -56,9 +102,7 @@ def match_tasks_with_answer(match_answer: Callable[[Any], Any]) -> ColumnElement
         (current.id == answer.id) | match_retry(current, answer),
         *match_same_task(current, TI),
         current.map_index == build_map_index_column(),
-        current.try_number == TI.try_number,
-        # An older entry belongs to a deleted run with the same ID.
-        TI.start_date.is_(None) | (current.dttm >= TI.start_date),
+        match_attempt_of_row(current),
     )
     return query.correlate_except(answer, current).exists()
 

@@ -1,8 +1,8 @@
 """Find closed requests.
 
 They come from two disjoint sources. ``hitl_detail`` has the answered requests of current attempts, including
-those of other providers. The audit log has all the others: unanswered requests, automatic approvals, earlier
-attempts and deleted runs.
+those of other providers. The audit log has all the others: unanswered requests, automatic approvals, cleared
+tasks and deleted runs. Each request is found by its latest attempt.
 """
 
 from __future__ import annotations
@@ -16,17 +16,21 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from airflow.models.log import Log
 from airflow.models.taskinstance import TaskInstance as TI
-from sqlalchemy import Text, and_, cast, false, func, or_, select, true, tuple_
+from sqlalchemy import and_, false, func, or_, select, true, tuple_
 from sqlalchemy.orm import aliased
 
 from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import audit_log
 from airflow_handoff._store.entry_conditions import (
+    match_answered_row,
+    match_attempt_of_row,
+    match_current_attempt,
     match_name_in_answer,
     match_retry,
     match_same_task,
     match_tasks_with_answer,
     select_attempt_id,
+    select_comparable_ids,
 )
 from airflow_handoff._store.inbox import (
     ACTIVE_STATES,
@@ -37,7 +41,7 @@ from airflow_handoff._store.inbox import (
     match_word_in_task,
     select_requests,
 )
-from airflow_handoff._store.records import build_iteration_column, build_map_index_column
+from airflow_handoff._store.records import build_map_index_column
 from airflow_handoff._store.sql import (
     fetch_rows,
     fetch_scalar,
@@ -68,7 +72,7 @@ class ClosedRequestKey(NamedTuple):
 
     :param last_activity_at: The time of its answer or its last audit log entry.
     :param subject: The start of the subject, for sorting.
-    :param is_active: Whether its task is still processing the answer, and so might reopen the request.
+    :param is_active: Whether its task is processing the answer or will retry, so the request may reopen.
     :param has_row: Whether it was found in ``hitl_detail``.
     """
 
@@ -81,6 +85,7 @@ class ClosedRequestKey(NamedTuple):
     is_active: bool
     has_row: bool
     map_index: int | None
+    try_number: int | None
 
     @property
     def task(self) -> audit_log.TaskColumns:
@@ -177,13 +182,15 @@ def build_entry_conditions(filters: RequestFilters) -> list[Any]:
         return filters.build_conditions(Log)
     other_log = aliased(Log)
     matching_entries = select(other_log.id).where(
-        *_match_same_attempt(other_log), *(_match_word(other_log, word) for word in filters.words)
+        *_match_same_or_retry(other_log, Log),
+        other_log.event.in_(_DESCRIBING_EVENTS),
+        *(_match_word(other_log, word) for word in filters.words),
     )
     matching_rows = select_requests(filters, TI.id).where(
         *match_same_task(TI, Log), build_map_index_column() == Log.map_index
     )
     is_current_answer = match_tasks_with_answer(lambda answer: answer.id == Log.id)
-    matching_rows = matching_rows.where((TI.try_number == Log.try_number) | is_current_answer)
+    matching_rows = matching_rows.where(match_attempt_of_row(Log) | is_current_answer)
     return [*filters.build_conditions(Log), matching_entries.exists() | matching_rows.correlate(Log).exists()]
 
 
@@ -202,10 +209,15 @@ def _select_answered(filters: RequestFilters) -> AnySelect:
     detail_columns = (
         HITLDetail.responded_at,
         func.substr(HITLDetail.subject, 1, 100),
-        TI.state.in_(ACTIVE_STATES),
+        TI.state.in_((*ACTIVE_STATES, "up_for_retry")),
     )
     query = select_requests(
-        replace(filters, text=""), *task_columns, *detail_columns, true(), build_map_index_column()
+        replace(filters, text=""),
+        *task_columns,
+        *detail_columns,
+        true(),
+        build_map_index_column(),
+        TI.try_number,
     )
     query = query.where(
         HITLDetail.responded_at.is_not(None),
@@ -216,15 +228,22 @@ def _select_answered(filters: RequestFilters) -> AnySelect:
         query = query.where(in_row | match_tasks_with_answer(lambda answer: _match_approver(answer, filters)))
     if not filters.words:
         return query
-    # If a Dag sets a body, the row lacks the result. The outcome's entry has it.
-    attempt = tuple_(TI.dag_id, TI.run_id, TI.task_id, build_map_index_column(), TI.try_number)
-    outcomes = select(Log.dag_id, Log.run_id, Log.task_id, Log.map_index, Log.try_number).where(
+    in_rows = (_match_word_in_answered(word, filters) for word in filters.words)
+    return query.where(and_(*in_rows) | _match_words_in_outcome(filters))
+
+
+def _match_words_in_outcome(filters: RequestFilters) -> Any:
+    """Match answered requests by the entry of their outcome. Unlike the row, it has the whole result."""
+    current_id, logged_id = select_comparable_ids(Log)
+    outcomes = select(logged_id).where(
         Log.event == Event.OUTCOME,
         *match_time_range(Log.dttm, filters.since, until=None),
         *(_match_word(Log, word) for word in filters.words),
     )
-    in_rows = (_match_word_in_answered(word, filters) for word in filters.words)
-    return query.where(and_(*in_rows) | attempt.in_(outcomes))
+    if HAS_REGIONS:
+        return current_id.in_(outcomes)
+    inherited_outcomes = outcomes.where(*match_same_task(Log, TI), match_answered_row(Log))
+    return current_id.in_(outcomes) | (TI.state.is_distinct_from("success") & inherited_outcomes.exists())
 
 
 def _match_word_in_answered(word: str, filters: RequestFilters) -> ColumnElement[bool]:
@@ -248,17 +267,21 @@ def _select_logged(filters: RequestFilters) -> AnySelect:
     if filters.approver:
         other_log = aliased(Log)
         answers = select(other_log.id).where(
-            *match_same_task(other_log, Log),
-            other_log.map_index == Log.map_index,
+            *_match_same_or_retry(Log, other_log),
             other_log.event == Event.ANSWER,
-            (select_attempt_id(other_log) == select_attempt_id(Log)) | match_retry(Log, other_log),
             _match_approver(other_log, filters),
         )
         query = query.where(answers.exists())
+    if filters.words:
+        # Earlier releases recorded some outcomes of a retry without their question.
+        other_log = aliased(Log)
+        earlier_entries = select(other_log.id).where(
+            *_match_same_or_retry(Log, other_log), *(_match_word(other_log, word) for word in filters.words)
+        )
+        in_last_entry = and_(*(_match_word(Log, word) for word in filters.words))
+        query = query.where(in_last_entry | ((Log.try_number > 1) & earlier_entries.exists()))
     return query.where(
-        *filters.build_conditions(Log),
-        *match_time_range(Log.dttm, filters.since, filters.until),
-        *(_match_word(Log, word) for word in filters.words),
+        *filters.build_conditions(Log), *match_time_range(Log.dttm, filters.since, filters.until)
     )
 
 
@@ -276,47 +299,42 @@ def _match_word(log_table: Any, word: str) -> ColumnElement[bool]:
 
 
 @functools.cache
-def _select_last_entries(database: str) -> AnySelect:
-    """Select the last entry of each attempt that has no pending or answered row in ``hitl_detail``."""
+def _select_last_entries(_dialect: str) -> AnySelect:
+    """Select the last entry of each request that has no pending or answered row in ``hitl_detail``."""
     other_log = aliased(Log)
     later_entries = select(other_log.id).where(
-        *_match_same_attempt(other_log),
+        *_match_same_or_retry(other_log, Log),
+        other_log.event.in_(_DESCRIBING_EVENTS),
         # A withdrawal may have no question, so it is used only if an older version recorded nothing else.
         (other_log.id > Log.id) | (Log.event == Event.WITHDRAWN),
     )
     subject = select_text_after(Log.extra, _SUBJECT_MARKER, 100)
     task = (select_attempt_id(Log), Log.dag_id, Log.run_id, Log.task_id)
-    return select(*task, Log.dttm, subject, false(), false().label("has_row"), Log.map_index).where(
+    flags = (false(), false().label("has_row"))
+    return select(*task, Log.dttm, subject, *flags, Log.map_index, Log.try_number).where(
         Log.event.in_((*_DESCRIBING_EVENTS, Event.WITHDRAWN)),
-        ~_match_hitl_row(database),
+        ~_match_hitl_row(),
         ~later_entries.exists(),
     )
 
 
-def _match_hitl_row(database: str) -> ColumnElement[bool]:
+def _match_hitl_row() -> ColumnElement[bool]:
     from airflow.models.hitl import HITLDetail
 
-    ti_id: Any = cast(TI.id, Text) if database == "postgresql" else TI.id
-    is_same = func.replace(ti_id, "-", "") == func.replace(select_attempt_id(Log), "-", "")
-    is_answered = HITLDetail.responded_at.is_not(None)
-    # Before Airflow 3.4, a cleared or retried task gets a new ID and keeps its row until it asks again.
-    is_inherited = (
-        is_answered & (HITLDetail.created_at <= Log.dttm) & (build_map_index_column() == Log.map_index)
-    )
+    is_listed = HITLDetail.responded_at.is_not(None) | TI.state.in_(ACTIVE_STATES)
     query = select_requests(RequestFilters(), TI.id).where(
-        *match_same_task(TI, Log),
-        (is_same & (is_answered | TI.state.in_(ACTIVE_STATES)))
-        | (is_inherited & build_iteration_column().is_(None)),
+        *match_same_task(TI, Log), (match_current_attempt(Log) & is_listed) | match_answered_row(Log)
     )
     if HAS_REGIONS:
         query = query.where(TI.working_set.is_(True))
     return query.correlate(Log).exists()
 
 
-def _match_same_attempt(other_log: Any) -> tuple[Any, ...]:
-    """Match the entries that describe the same attempt as the entry of the enclosing query."""
-    attempt_conditions = (
-        other_log.map_index == Log.map_index,
-        select_attempt_id(other_log) == select_attempt_id(Log),
+def _match_same_or_retry(log_table: Any, earlier_table: Any) -> tuple[Any, ...]:
+    """Match the entries of the same attempt as another entry, and those of its retries."""
+    is_same_attempt = select_attempt_id(log_table) == select_attempt_id(earlier_table)
+    return (
+        *match_same_task(log_table, earlier_table),
+        log_table.map_index == earlier_table.map_index,
+        is_same_attempt | match_retry(log_table, earlier_table),
     )
-    return *match_same_task(other_log, Log), other_log.event.in_(_DESCRIBING_EVENTS), *attempt_conditions

@@ -9,7 +9,7 @@ import functools
 import importlib
 import uuid
 from collections import namedtuple
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -182,6 +182,11 @@ class RequestRecord:
     def task_key(self) -> TaskKey:
         """The task instance key, which is the same for all attempts."""
         return TaskKey(self.dag_id, self.run_id, self.task_id, self.map_index, self.iteration)
+
+    @property
+    def is_restarted(self) -> bool:
+        """Whether it follows an earlier attempt. Before Airflow 3.4, the scheduler numbers a retry."""
+        return self.try_number > 1 or self.state == "up_for_retry"
 
 
 @dataclass(frozen=True)
@@ -402,6 +407,21 @@ def read_requests(keys: Sequence[TaskKey]) -> list[RequestRecord]:
     query = select_request_columns().where(key.in_([task_key[:4] for task_key in keys]))
     with open_read_session() as session:
         return [parse_request_record(row) for row in session.execute(query)]
+
+
+def read_restarted_tasks(tasks: Collection[tuple[object, ...]]) -> list[RequestRecord]:
+    """Read those task instances that follow an earlier attempt, given their IDs and their map indexes."""
+    if not tasks:
+        return []
+    dag_ids, run_ids, task_ids, _ = map(set, zip(*tasks, strict=True))
+    query = select_request_columns().where(
+        TI.dag_id.in_(dag_ids),
+        TI.run_id.in_(run_ids),
+        TI.task_id.in_(task_ids),
+        (TI.try_number > 1) | (TI.state == "up_for_retry"),
+    )
+    with open_read_session() as session:
+        return [parse_request_record(row) for row in session.execute(query) if tuple(row[:4]) in tasks]
 
 
 def read_attempt(ti_id: str) -> RequestRecord | None:

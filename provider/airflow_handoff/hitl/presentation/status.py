@@ -25,6 +25,10 @@ _FIXED_TEXTS = {
     "refused": ("Refused", "This request is no longer open because it received too many invalid answers."),
     "run_timed_out": ("Run timed out", "This request is no longer open because its Dag run timed out."),
     "cleared": ("Not open", "This request is not open. Its task was cleared or retried and will ask again."),
+    "retrying": (
+        "Not open",
+        "This request is not open. Its task has failed, and continues it when it is retried.",
+    ),
     "not_created": ("Not open", "This task has not created a request yet."),
     "failed_unasked": ("Not asked", "This task failed before asking."),
     "finished_unasked": ("Not asked", "This task finished without asking."),

@@ -19,6 +19,7 @@ from airflow_handoff.hitl.presentation.status import Ending, Reply, list_replies
 from airflow_handoff.hitl.question import Question, Respondent, Vote
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.verdict import Approved, Counted, Rejected
+from airflow_handoff.server.services.audit.requests import RecordedRequest, TaskRequests, read_task_requests
 from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.tasks import turned_away
@@ -34,20 +35,25 @@ def read_description(request: StoredRequest) -> Description:
 
 
 def read_descriptions(requests: Sequence[StoredRequest]) -> list[Description]:
-    """Describe requests as they will be once their saved votes are counted, with two queries for all."""
+    """Describe requests as they will be once their saved votes are counted, with few queries for all."""
     requests = [request.copy_with_vote_counted() for request in requests]
     closed_requests = [request for request in requests if not request.is_open]
     outcomes = read_outcomes(closed_requests) if closed_requests else {}
     entries_by_task = _read_entries(requests)
+    restarted_tasks = read_task_requests(
+        [request.record for request in requests if request.record.is_restarted]
+    )
     now = datetime.now(timezone.utc)
     descriptions = []
     for request in requests:
         record = request.record
         log_entries = entries_by_task[record.task_key[:4]]
+        own_entries = [entry for entry in log_entries if entry.details.ti_id == record.ti_id]
+        recorded = restarted_tasks.get(record.ti_id) or TaskRequests(RecordedRequest(own_entries))
         if request.is_open:
-            circumstances = _read_open_circumstances(request, log_entries)
+            circumstances = _read_open_circumstances(request, recorded, log_entries)
         else:
-            circumstances = _read_closed_circumstances(request, outcomes.get(record.ti_id), log_entries)
+            circumstances = _read_closed_circumstances(request, outcomes.get(record.ti_id), recorded.current)
         question = request.question if record.row else Question(subject=record.task_id, options=())
         descriptions.append(describe_request(question, request.state, circumstances, now))
     return descriptions
@@ -61,26 +67,28 @@ def _read_entries(requests: Sequence[StoredRequest]) -> Mapping[object, list[Any
     return entries_by_task
 
 
-def _read_open_circumstances(request: StoredRequest, log_entries: Sequence[AnyLogEntry]) -> Circumstances:
+def _read_open_circumstances(
+    request: StoredRequest, recorded: TaskRequests, log_entries: Sequence[AnyLogEntry]
+) -> Circumstances:
     replies = list_replies(request.state.votes if request.state else ())
     users: Sequence[Respondent] = ()
     if turned_away.has_unreleased_ticket(log_entries):
         users = [attempt.user for attempt in turned_away.read_turned_away(request)]
-    return Circumstances(_read_creation_time(request, replies), turned_away=tuple(users))
+    return Circumstances(_read_creation_time(request, recorded.current, replies), turned_away=tuple(users))
 
 
 def _read_closed_circumstances(
-    request: StoredRequest, outcome: Outcome | None, log_entries: Sequence[AnyLogEntry]
+    request: StoredRequest, outcome: Outcome | None, recorded: RecordedRequest
 ) -> Circumstances:
-    own_entries = [entry for entry in log_entries if entry.details.ti_id == request.record.ti_id]
-    ending = _read_ending(request, outcome, own_entries)
+    ending = _read_ending(request, outcome, recorded)
     recorded_time = None
     final_table = None
-    if outcome is not None and ending.outcome != "cleared":
+    if outcome is not None and request.status is not RequestStatus.NOT_ASKED:
         with contextlib.suppress(ValidationError):
             recorded_time = _TIME.validate_python(outcome.get("asked_at"))
         final_table = read_final_table(outcome)
-    return Circumstances(_read_creation_time(request, ending.replies, recorded_time), ending, final_table)
+    asked_at = _read_creation_time(request, recorded, ending.replies, recorded_time)
+    return Circumstances(asked_at, ending, final_table)
 
 
 def read_final_table(outcome: Outcome | None) -> ShownTable | None:
@@ -95,7 +103,10 @@ def read_final_table(outcome: Outcome | None) -> ShownTable | None:
 
 
 def _read_creation_time(
-    request: StoredRequest, replies: Sequence[Reply], recorded_time: datetime | None = None
+    request: StoredRequest,
+    recorded: RecordedRequest,
+    replies: Sequence[Reply],
+    recorded_time: datetime | None = None,
 ) -> datetime | None:
     """Return when a request was first asked. Its row is created again after each vote."""
     record = request.record
@@ -104,17 +115,23 @@ def _read_creation_time(
     if request.state is not None:
         recorded_time = request.state.first_asked_at or request.state.asked_at
     created_at = min(record.row.created_at, recorded_time or record.row.created_at)
+    openings = recorded.filter_entries(entries.Requested)
+    # Each call of ask() has its own time.
+    if openings and len({entry.details.ti_id for entry in openings}) == len(openings):
+        created_at = min(created_at, openings[0].logged_at)
     if not any(reply.at and reply.at < created_at for reply in replies):
         return created_at
-    # An earlier attempt has asked, or a release that did not record the time.
+    # A release that did not record the time has asked.
     first_attempt = next(iter(attempts.read_attempts(record).current), None)
     return min(created_at, (first_attempt and first_attempt.start_date) or created_at)
 
 
-def _read_ending(
-    request: StoredRequest, outcome: Outcome | None, log_entries: Sequence[AnyLogEntry]
-) -> Ending:
+def _read_ending(request: StoredRequest, outcome: Outcome | None, recorded: RecordedRequest) -> Ending:
     row = request.record.row
+    if request.status is RequestStatus.NOT_ASKED and request.record.is_restarted and recorded.entries:
+        return Ending("retrying")
+    if row is None and outcome is None and recorded.filter_entries(entries.Requested):
+        return recorded.intervention or _read_unrecorded_ending(request)
     if row is None:
         return _read_unasked_ending(request, outcome)
     if request.status is RequestStatus.NOT_ASKED:
@@ -122,7 +139,7 @@ def _read_ending(
     replies = _list_recorded_replies(outcome) if outcome else ()
     if not replies and request.state:
         replies = list_replies(request.state.votes)
-    if intervention := find_intervention(log_entries):
+    if intervention := recorded.intervention:
         return intervention._replace(replies=replies)
     if withdrawal := request.withdrawal:  # Its entry is written after the task has been woken.
         return Ending("withdrawn", replies, by=withdrawal.by.name, note=withdrawal.note or "")
@@ -131,15 +148,6 @@ def _read_ending(
     if outcome is not None:
         return _convert_outcome(outcome, replies, row.chosen_options)
     return _read_unrecorded_ending(request)._replace(replies=replies)
-
-
-def find_intervention(log_entries: Sequence[AnyLogEntry]) -> Ending | None:
-    """Return the withdrawal or the Mark Success among an attempt's entries. It overrides any answer."""
-    if withdrawals := audit_log.filter_by_kind(log_entries, entries.Withdrawn):
-        return Ending("withdrawn", by=withdrawals[0].owner or "", note=withdrawals[0].details.note or "")
-    if marks := audit_log.filter_by_kind(log_entries, entries.Marked):
-        return Ending("marked", by=marks[-1].owner or "")
-    return None
 
 
 def _build_answered_ending(

@@ -14,6 +14,7 @@ from airflow_handoff.hitl.files import File
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.audit import history, snapshots
+from airflow_handoff.server.services.audit.requests import RecordedRequest
 from airflow_handoff.server.services.request import StoredRequest
 
 if TYPE_CHECKING:
@@ -22,13 +23,16 @@ if TYPE_CHECKING:
 
 def list_request_files(user: BaseUser, task_key: TaskKey, try_number: int | None) -> list[File]:
     """Return the files of an attempt, by default the latest."""
-    record, attempts = _authorize_and_read(user, task_key)
+    record, requests = _authorize_and_read(user, task_key)
     if record and try_number in (None, record.try_number):
         state = StoredRequest.from_record(record).state
         if state:
             return list(state.files)
-    for attempt in attempts:
-        if try_number in (None, attempt.entries[0].try_number):
+    for request in requests:
+        attempt = RecordedRequest(
+            [entry for entry in request.entries if try_number in (None, entry.try_number)]
+        )
+        if attempt.entries:
             return snapshots.list_files(attempt.question, is_released=attempt.is_released)
     suffix = f" in attempt {try_number}" if try_number else ""
     raise ApiError(404, f"There is no record of {task_key}{suffix}.")
@@ -39,10 +43,10 @@ def serve_file(user: BaseUser, task_key: TaskKey, sha256: str, table: str | None
 
     :param table: The field whose rows to return as CSV.
     """
-    record, attempts = _authorize_and_read(user, task_key)
+    record, requests = _authorize_and_read(user, task_key)
     state = StoredRequest.from_record(record).state if record else None
     all_snapshots = [snapshots.build_file_snapshot(state.table, state.attachments)] if state else []
-    all_snapshots += [snapshot for attempt in attempts for snapshot in attempt.snapshots]
+    all_snapshots += [snapshot for request in requests for snapshot in request.snapshots]
     matches = [
         (snapshot, file)
         for snapshot in all_snapshots
@@ -67,7 +71,7 @@ def serve_file(user: BaseUser, task_key: TaskKey, sha256: str, table: str | None
 
 def _authorize_and_read(
     user: BaseUser, task_key: TaskKey
-) -> tuple[records.RequestRecord | None, list[history.RecordedAttempt]]:
+) -> tuple[records.RequestRecord | None, list[RecordedRequest]]:
     if not apiserver.may_access(user, "GET", "HITL_DETAIL", task_key.dag_id):
         raise ApiError(403, f"You may not read requests of the Dag {task_key.dag_id}.")
-    return records.read_request(*task_key), history.read_recorded_attempts(user, task_key)
+    return records.read_request(*task_key), history.read_recorded_requests(user, task_key)

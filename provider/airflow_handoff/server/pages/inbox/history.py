@@ -11,7 +11,7 @@ from fastapi import Request, Response
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries
-from airflow_handoff._store import records
+from airflow_handoff._store import attempts, records
 from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.hitl.delivery.links import build_request_query
 from airflow_handoff.hitl.fields import Formats
@@ -31,10 +31,12 @@ from airflow_handoff.server.pages.request.timeline import (
 from airflow_handoff.server.pages.task_facts import describe_task_result
 from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.audit import corrected_cells, effects, history, reading, snapshots
-from airflow_handoff.server.services.audit.history import RecordedAttempt
+from airflow_handoff.server.services.audit.history import ClosedRequest
+from airflow_handoff.server.services.audit.requests import RecordedRequest
 from airflow_handoff.server.services.audit.snapshots import from_stored_file
-from airflow_handoff.server.services.descriptions import find_intervention, read_description, read_final_table
+from airflow_handoff.server.services.descriptions import read_description, read_final_table
 from airflow_handoff.server.services.lists.runs import read_outcomes
+from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users.display_names import DisplayNames
 
 if TYPE_CHECKING:
@@ -51,16 +53,16 @@ _EXPLAINED_OUTCOMES = (
 
 
 def iter_history_rows(
-    request: Request, attempts: Sequence[RecordedAttempt], names: DisplayNames
+    request: Request, closed_requests: Sequence[ClosedRequest], names: DisplayNames
 ) -> Iterator[dict[str, Any]]:
     """Yield the rows of the history list."""
-    outcomes = read_outcomes([attempt.request for attempt in attempts if attempt.request])
+    outcomes = read_outcomes([closed.stored for closed in closed_requests if closed.stored])
     formats = read_browser_formats(request)
-    for attempt in attempts:
-        row = _summarize_attempt(attempt, names)
-        row["notes"] = list(_iter_notes(attempt, row["status"], names))
-        task_key = attempt.task_key
-        stored_request = attempt.request
+    for closed in closed_requests:
+        row = _summarize_request(closed, names)
+        row["notes"] = list(_iter_notes(closed.recorded, row["status"], names))
+        task_key = closed.task_key
+        stored_request = closed.stored
         row["record"] = stored_request and stored_request.record
         row["partition_key"] = stored_request and stored_request.record.partition_key
         if stored_request and stored_request.record.row:
@@ -70,7 +72,7 @@ def iter_history_rows(
                 row["requester"] or names[describe_run_trigger(record.started_by, record.run_type)]
             )
             row["url"] = build_page_url(request, record)
-            outcome = outcomes.get(attempt.ti_id)
+            outcome = outcomes.get(record.ti_id)
             row["result"] = describe_task_result(stored_request, outcome, row["ending"])
             row["table"] = describe_table(read_final_table(outcome), formats)
         else:
@@ -78,7 +80,7 @@ def iter_history_rows(
             query = build_request_query(
                 task_key.dag_id, task_key.run_id, task_key.task_id, task_key.map_index, iteration
             )
-            row["url"] = f"{get_base_path(request)}/record?{query}#{attempt.ti_id}"
+            row["url"] = f"{get_base_path(request)}/record?{query}#{closed.recorded.ti_id}"
         yield row
 
 
@@ -86,11 +88,12 @@ def render_record_page(request: Request, task_key: TaskKey, user: BaseUser) -> R
     """Render everything that the audit log has about a task instance's requests."""
     if not apiserver.may_access(user, "GET", "HITL_DETAIL", task_key.dag_id):
         raise ApiError(403, f"You may not read requests of the Dag {task_key.dag_id}.")
-    if not (attempts := history.read_recorded_attempts(user, task_key)):
+    if not (recorded_requests := history.read_recorded_requests(user, task_key)):
         raise ApiError(404, f"There is no record of {task_key}. Its Dag run may have been deleted.")
     current_record = records.read_request(*task_key)
-    if current_record and current_record.state in records.SUSPENDED_STATES:
-        attempts = [attempt for attempt in attempts if attempt.ti_id != current_record.ti_id]
+    if current_record and current_record.state in (*records.SUSPENDED_STATES, "up_for_retry"):
+        pending_ids = {attempt.id for attempt in attempts.read_attempts(current_record).current}
+        recorded_requests = [recorded for recorded in recorded_requests if recorded.ti_id not in pending_ids]
     restricted_user = None
     if not apiserver.may_access(user, "GET", "AUDIT_LOG", task_key.dag_id):
         restricted_user = str(user.get_name())
@@ -106,9 +109,9 @@ def render_record_page(request: Request, task_key: TaskKey, user: BaseUser) -> R
         partition_key=current_record and current_record.partition_key,
         names=names,
         sections=[
-            _summarize_attempt(attempt, names)
-            | _build_attempt_details(attempt, restricted_user, read_browser_formats(request), current_record)
-            for attempt in attempts
+            _summarize_request(ClosedRequest(recorded, recorded.entries[-1].logged_at), names)
+            | _build_record_details(recorded, restricted_user, read_browser_formats(request), current_record)
+            for recorded in recorded_requests
         ],
         current=current_url,
         deleted=not records.read_runs(task_key.run_id, task_key.dag_id),
@@ -116,44 +119,40 @@ def render_record_page(request: Request, task_key: TaskKey, user: BaseUser) -> R
     )
 
 
-def _summarize_attempt(attempt: RecordedAttempt, names: DisplayNames) -> dict[str, Any]:
+def _summarize_request(closed: ClosedRequest, names: DisplayNames) -> dict[str, Any]:
+    recorded = closed.recorded
     requester_name = ""
-    if requester := attempt.requester:
+    if requester := recorded.requester:
         requester_name = names[describe_run_trigger(requester.username or requester.name, requester.run_type)]
-    ending = _find_ending(attempt)
+    ending = _find_ending(recorded, closed.stored)
     return {
         "ending": ending,
-        "subject": (attempt.question and attempt.question.subject) or attempt.task_key.task_id,
-        "task_key": attempt.task_key,
+        "subject": (recorded.question and recorded.question.subject) or closed.task_key.task_id,
+        "task_key": closed.task_key,
         "requester": requester_name,
         "status": _describe_status(ending, names),
-        "answered_at": attempt.last_activity_at,
+        "answered_at": closed.last_activity_at,
     }
 
 
-def _find_ending(attempt: RecordedAttempt) -> Ending:
-    """Return how an attempt's request has ended, preferably from the audit log."""
-    if intervention := find_intervention(attempt.entries):
+def _find_ending(recorded: RecordedRequest, stored: StoredRequest | None) -> Ending:
+    """Return how a request has ended, preferably from the audit log."""
+    if intervention := recorded.intervention:
         return intervention
-    if details := attempt.outcome:
-        delegators = _map_users_to_delegators(attempt)
-        replies = tuple(
-            Reply(voter.name, tuple(voter.options), voter.at, delegators.get(voter.name))
-            for voter in details.voters or ()
-            if voter.options
-        )
-        row = attempt.request.record.row if attempt.request else None
-        defaults = row.chosen_options if row and details.timedout else ()
-        by = next((voter.name for voter in details.voters or () if not voter.options), "")  # A withdrawal
-        return Ending(str(details.outcome), replies, defaults, timedout=bool(details.timedout), by=by)
-    if attempt.request and (row := attempt.request.record.row):
-        ending = read_description(attempt.request).ending
+    row = stored.record.row if stored else None
+    if outcome := recorded.outcome:
+        recorded_ending = recorded.convert_outcome(outcome)
+        if row and outcome.timedout and not outcome.chosen_options:  # Earlier releases could omit them.
+            return recorded_ending._replace(chosen_options=row.chosen_options)
+        return recorded_ending
+    if stored and row:
+        ending = read_description(stored).ending
         if row.responded_at and (ending is None or ending.outcome == "cleared"):
             # Before Airflow 3.4, a cleared task keeps the row of its previous attempt.
             replies = (Reply(row.responded_by["name"], row.chosen_options),) if row.responded_by else ()
             return Ending("answered", replies, row.chosen_options, timedout=not replies)
         return ending or Ending("unrecorded")
-    return Ending("unreadable" if attempt.filter_entries(entries.Unreadable) else "unrecorded")
+    return Ending("unreadable" if recorded.filter_entries(entries.Unreadable) else "unrecorded")
 
 
 def _describe_status(ending: Ending, names: DisplayNames) -> Status:
@@ -162,21 +161,11 @@ def _describe_status(ending: Ending, names: DisplayNames) -> Status:
     return status if ending.outcome in _EXPLAINED_OUTCOMES else status._replace(text=status.label)
 
 
-def _map_users_to_delegators(attempt: RecordedAttempt) -> dict[str, str | None]:
-    """Return for whom each user gave their last answer."""
-    delegators = {}
-    for log_entry in attempt.all_answers:
-        answer = log_entry.details
-        if answer.respondent:
-            delegators[answer.respondent.name] = answer.on_behalf_of.name if answer.on_behalf_of else None
-    return delegators
-
-
-def _iter_notes(attempt: RecordedAttempt, status: Status, names: DisplayNames) -> Iterator[str]:
+def _iter_notes(recorded: RecordedRequest, status: Status, names: DisplayNames) -> Iterator[str]:
     """Yield the answers, reassignments and unreadable entries that the status line does not mention."""
-    answers = attempt.filter_entries(entries.Answer)
-    uncounted_ids = _find_uncounted_answers(attempt)
-    is_timed_out = attempt.outcome is not None and attempt.outcome.timedout
+    answers = recorded.filter_entries(entries.Answer)
+    uncounted_ids = _find_uncounted_answers(recorded)
+    is_timed_out = recorded.outcome is not None and recorded.outcome.timedout
     is_decided = status.kind != "closed" and not is_timed_out
     options = {tuple(entry.details.chosen_options or ()) for entry in answers}
     if answers and (uncounted_ids or len(options) > 1 or not is_decided):
@@ -187,19 +176,19 @@ def _iter_notes(attempt: RecordedAttempt, status: Status, names: DisplayNames) -
                 description += " (not counted)"
             descriptions.append(description)
         yield "Answers: " + ", ".join(descriptions)
-    for log_entry in attempt.filter_entries(entries.Reassigned):
+    for log_entry in recorded.filter_entries(entries.Reassigned):
         yield f"Reassigned to {names[str(log_entry.details.receiver)]} by {names[log_entry.owner or '']}"
-    yield from map(reading.describe_unreadable_entry, attempt.filter_entries(entries.Unreadable))
+    yield from map(reading.describe_unreadable_entry, recorded.filter_entries(entries.Unreadable))
 
 
-def _find_uncounted_answers(attempt: RecordedAttempt) -> set[int]:
+def _find_uncounted_answers(recorded: RecordedRequest) -> set[int]:
     """Return the IDs of the answers that are known not to have counted."""
-    effects_by_id = effects.compute_closed_effects(attempt.entries)
+    effects_by_id = effects.compute_closed_effects(recorded.entries)
     return {entry_id for entry_id, effect in effects_by_id.items() if effect.counted is False}
 
 
-def _build_attempt_details(
-    attempt: RecordedAttempt, restricted_user: str | None, formats: Formats, record: RequestRecord | None
+def _build_record_details(
+    recorded: RecordedRequest, restricted_user: str | None, formats: Formats, record: RequestRecord | None
 ) -> dict[str, Any]:
     """Return the question and timeline.
 
@@ -207,28 +196,28 @@ def _build_attempt_details(
     """
     callbacks = [
         log_entry.details
-        for log_entry in attempt.filter_entries(entries.Answer)
+        for log_entry in recorded.filter_entries(entries.Answer)
         if log_entry.details.is_callback
     ]
-    snapshot = snapshots.get_entry_snapshot(callbacks[-1]) if callbacks else attempt.question
-    question = snapshots.load_full_snapshot(attempt.task_key, snapshot or entries.Snapshot(subject=""))
+    snapshot = snapshots.get_entry_snapshot(callbacks[-1]) if callbacks else recorded.question
+    question = snapshots.load_full_snapshot(recorded.task_key, snapshot or entries.Snapshot(subject=""))
     return {
-        "id": attempt.ti_id,
-        "try_number": attempt.entries[0].try_number,
+        "id": recorded.ti_id,
+        "try_numbers": sorted({entry.try_number for entry in recorded.entries if entry.try_number}),
         "body": render_markdown(snapshots.get_description(question)),
         "form": render_markdown(snapshots.render_values_as_markdown(question, formats)),
         "truncated": question.truncated or snapshots.is_truncated(question),
-        "timeline": list(_iter_timeline_entries(attempt, question.subject, restricted_user, formats)),
-        "files": list(_iter_file_links(attempt, question, record or attempt.task_key)),
+        "timeline": list(_iter_timeline_entries(recorded, question.subject, restricted_user, formats)),
+        "files": list(_iter_file_links(recorded, question, record or recorded.task_key)),
     }
 
 
 def _iter_timeline_entries(
-    attempt: RecordedAttempt, subject: str, restricted_user: str | None, formats: Formats
+    recorded: RecordedRequest, subject: str, restricted_user: str | None, formats: Formats
 ) -> Iterator[TimelineEntry]:
-    uncounted_ids = _find_uncounted_answers(attempt)
-    answers = {log_entry.id: log_entry for log_entry in attempt.filter_entries(entries.Answer)}
-    for log_entry in filter(describe_logged_action, attempt.entries):
+    uncounted_ids = _find_uncounted_answers(recorded)
+    answers = {log_entry.id: log_entry for log_entry in recorded.filter_entries(entries.Answer)}
+    for log_entry in filter(describe_logged_action, recorded.entries):
         entry = convert_log_entry(log_entry)
         if log_entry.id in answers and restricted_user not in (None, log_entry.owner):
             entry = replace(entry, comment=None, notes=())
@@ -250,7 +239,7 @@ def _iter_timeline_entries(
 
 
 def _iter_file_links(
-    attempt: RecordedAttempt, question: entries.Snapshot, source: RequestRecord | TaskKey
+    recorded: RecordedRequest, question: entries.Snapshot, source: RequestRecord | TaskKey
 ) -> Iterator[dict[str, Any]]:
     """Yield each table and attachment, with the URL of its download if it is still stored."""
     files: list[tuple[str, File, str | None]] = []
@@ -259,12 +248,12 @@ def _iter_file_links(
         files.append((f"Proposed rows ({table.rows:,})", from_stored_file(table.proposed), field))
         if table.before:
             files.append(("Rows before", from_stored_file(table.before), field))
-        if attempt.is_released:
+        if recorded.is_released:
             files.append(
                 (f"Released rows ({table.released_rows:,})", from_stored_file(table.released), field)
             )
     if question.file:
-        state = "Released" if attempt.is_released else "Last"
+        state = "Released" if recorded.is_released else "Last"
         for audit_table in snapshots.find_tables(question):
             label = f"{state} rows of {audit_table.field} ({len(audit_table.rows):,})"
             files.append((label, from_stored_file(question.file), audit_table.field))
@@ -272,10 +261,10 @@ def _iter_file_links(
         (reveal_invisible(attachment.name), from_stored_file(attachment), None)
         for attachment in question.attachments
     ]
-    dag_id, run_id, task_id = (quote(part, safe="") for part in attempt.task_key[:3])
+    dag_id, run_id, task_id = (quote(part, safe="") for part in recorded.task_key[:3])
     path = f"v1/dags/{dag_id}/runs/{run_id}/requests/{task_id}/files"
     for label, file, table_field in files:
-        query = {"map_index": str(attempt.task_key.map_index)}
+        query = {"map_index": str(recorded.task_key.map_index)}
         if table_field:
             query["csv"] = table_field
         url = None

@@ -272,7 +272,7 @@ def _build_history_content(request: Request, user: BaseUser, query: ListQuery) -
         return {"rows": [], "total": 0, "invalid": True, "notice": {"kind": "bad", "title": error.detail}}
     page = history.list_closed_requests(user, filters, query.order, query.per_page, query.offset)
     return {
-        "rows": list(history_rows(request, page.attempts, DisplayNames(user))),
+        "rows": list(history_rows(request, page.requests, DisplayNames(user))),
         "total": page.total,
         "capped": page.is_capped,
         "is_auditor": apiserver.may_access(user, "GET", "AUDIT_LOG", None),

@@ -3,21 +3,26 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, NamedTuple
 
 from airflow_handoff._airflow.permissions import filter_permitted_dags
-from airflow_handoff._schema.entries import AboutRequest, Answer, Outcome, Requester, Snapshot, Unreadable
+from airflow_handoff._schema.entries import AboutRequest, Unreadable
 from airflow_handoff._schema.keys import Event
-from airflow_handoff._store import audit_log, history, inbox
-from airflow_handoff._store.audit_log import AnyLogEntry, D, LogEntry
+from airflow_handoff._store import attempts, audit_log, history, inbox, records
+from airflow_handoff._store.audit_log import AnyLogEntry
 from airflow_handoff._store.records import TaskKey
-from airflow_handoff.hitl.question import APPROVED_OUTCOMES
 from airflow_handoff.server.services.audit import reading
+from airflow_handoff.server.services.audit.requests import (
+    RecordedRequest,
+    get_attempt_id,
+    map_attempts_to_requests,
+    read_known_requests,
+)
 from airflow_handoff.server.services.lists.inbox import READ_PERMISSION
-from airflow_handoff.server.services.request import StoredRequest
+from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
@@ -31,75 +36,26 @@ _REQUESTS_PER_BATCH = 50
 _CLOCK_SLACK = timedelta(seconds=1)
 
 
-@dataclass(frozen=True)
-class RecordedAttempt:
-    """The record of one task attempt's request.
+class ClosedRequest(NamedTuple):
+    """A row of the history.
 
-    :param entries: Its audit log entries, oldest first.
-    :param request: Its database rows, if it is the task's current attempt.
-    :param retried_entries: The entries of the attempts that it retries, whose answers it takes over.
+    :param stored: Its database rows, if it is the current request of its task.
     """
 
-    ti_id: str
+    recorded: RecordedRequest
     last_activity_at: datetime
-    entries: Sequence[AnyLogEntry]
-    request: StoredRequest | None = None
-    retried_entries: Sequence[AnyLogEntry] = ()
+    stored: StoredRequest | None = None
 
     @property
     def task_key(self) -> TaskKey:
         """The task instance."""
-        if self.request:
-            return self.request.task_key
-        entry = self.entries[-1]
-        recorded_iteration = next(
-            (details.iteration for details in self._request_details if details.iteration), None
-        )
-        return entry.task_key._replace(iteration=entry.iteration or recorded_iteration)
-
-    @property
-    def outcome(self) -> Outcome | None:
-        """The outcome that the task reported."""
-        return next((entry.details for entry in reversed(self.filter_entries(Outcome))), None)
-
-    @property
-    def all_answers(self) -> list[LogEntry[Answer]]:
-        """Its answers, after those of the attempts that it retries."""
-        return audit_log.filter_by_kind([*self.retried_entries, *self.entries], Answer)
-
-    @property
-    def is_released(self) -> bool:
-        """Whether its result was approved."""
-        return self.outcome is not None and self.outcome.outcome in APPROVED_OUTCOMES
-
-    @property
-    def snapshots(self) -> list[Snapshot]:
-        """The recorded copies of its question, latest first."""
-        return [details.question for details in self._request_details if details.question]
-
-    @property
-    def question(self) -> Snapshot | None:
-        """The latest of them."""
-        return next(iter(self.snapshots), None)
-
-    @property
-    def requester(self) -> Requester | None:
-        """Who triggered the run, if that was recorded."""
-        return next((details.requester for details in self._request_details if details.requester), None)
-
-    @property
-    def _request_details(self) -> list[AboutRequest]:
-        return [entry.details for entry in reversed(self.filter_entries(AboutRequest))]
-
-    def filter_entries(self, kind: type[D]) -> list[LogEntry[D]]:
-        """Return the entries of one kind."""
-        return audit_log.filter_by_kind(self.entries, kind)
+        return self.stored.task_key if self.stored else self.recorded.task_key
 
 
 class HistoryPage(NamedTuple):
     """One page of the history. If it is capped, there are more than *total* requests."""
 
-    attempts: list[RecordedAttempt]
+    requests: list[ClosedRequest]
     total: int
     is_capped: bool
 
@@ -118,41 +74,32 @@ def list_closed_requests(
         )
         keys = _read_closed_keys(readable_filters, order, count_limit + 1)
     page = keys[offset : offset + limit]
-    entries = _read_entries_by_attempt(page)
-    records = inbox.load_records([str(key.ti_id) for key in page if key.ti_id])
-    attempts = []
+    by_attempt = _read_requests_by_attempt(page, _read_known_retries(page))
+    current_records = inbox.load_records([str(key.ti_id) for key in page if key.ti_id])
+    requests = []
     for key in page:
-        ti_id = str(key.ti_id)
-        request = StoredRequest.from_record_ignoring_errors(records[ti_id]) if ti_id in records else None
-        if request or entries[ti_id]:
-            retried_entries = _list_retried_entries(ti_id, entries)
-            attempts.append(
-                RecordedAttempt(ti_id, key.last_activity_at, entries[ti_id], request, retried_entries)
-            )
-    return HistoryPage(attempts, min(len(keys), count_limit), len(keys) > count_limit)
+        record = current_records.get(str(key.ti_id))
+        stored = StoredRequest.from_record_ignoring_errors(record) if record else None
+        recorded = by_attempt.get(str(key.ti_id), RecordedRequest())
+        if stored or recorded.entries:
+            requests.append(ClosedRequest(recorded, key.last_activity_at, stored))
+    return HistoryPage(requests, min(len(keys), count_limit), len(keys) > count_limit)
 
 
-def _read_entries_by_attempt(keys: Sequence[history.ClosedRequestKey]) -> defaultdict[str, list[AnyLogEntry]]:
-    """Read the entries of requests, and of the attempts that they retry."""
-    own_ids = {str(key.ti_id) for key in keys}
-    own_entries = history.read_attempt_entries(keys, own_ids)
-    retried_ids = set(_list_attempt_ids(own_entries)) - own_ids
-    return _group_by_attempt([*own_entries, *history.read_attempt_entries(keys, retried_ids)])
+def _read_known_retries(keys: Sequence[history.ClosedRequestKey]) -> list[list[str]]:
+    return read_known_requests({key.task for key in keys if (key.try_number or 0) > 1})
 
 
-def _list_retried_entries(ti_id: str, by_attempt: Mapping[str, list[AnyLogEntry]]) -> list[AnyLogEntry]:
-    return [
-        entry
-        for retried_id in _list_attempt_ids(by_attempt.get(ti_id, ()))
-        if retried_id != ti_id
-        for entry in by_attempt.get(retried_id, ())
-    ]
-
-
-def _list_attempt_ids(entries: Iterable[AnyLogEntry]) -> list[str]:
-    """Return the attempts since the last clear, which the entries of a retry name."""
-    request_entries = audit_log.filter_by_kind(entries, AboutRequest)
-    return list(dict.fromkeys(ti_id for entry in request_entries for ti_id in entry.details.attempts))
+def _read_requests_by_attempt(
+    keys: Sequence[history.ClosedRequestKey], known_requests: Sequence[Sequence[str]]
+) -> dict[str, RecordedRequest]:
+    """Read only the entries of these requests, because a task in a loop can have thousands."""
+    ti_ids = {str(key.ti_id) for key in keys}
+    ti_ids |= {ti_id for ids in known_requests if not ti_ids.isdisjoint(ids) for ti_id in ids}
+    log_entries = history.read_attempt_entries(keys, ti_ids)
+    retried_ids = map_attempts_to_requests(log_entries, ()).keys() - ti_ids
+    retried_entries = history.read_attempt_entries(keys, retried_ids)
+    return map_attempts_to_requests([*retried_entries, *log_entries], known_requests)
 
 
 class ExportBatch(NamedTuple):
@@ -194,89 +141,89 @@ def _read_batch(keys: Sequence[history.ClosedRequestKey]) -> ExportBatch:
     by_task = defaultdict(list)
     for entry in task_entries:
         by_task[entry.task].append(entry)
+    known_requests = _read_known_retries(keys)
     return ExportBatch(
-        [(key.dag_id, _filter_request_entries(key, by_task[key.task])) for key in keys], task_entries
+        [(key.dag_id, _filter_request_entries(key, by_task[key.task], known_requests)) for key in keys],
+        task_entries,
     )
 
 
 def _filter_request_entries(
-    key: history.ClosedRequestKey, task_entries: Sequence[AnyLogEntry]
+    key: history.ClosedRequestKey, task_entries: list[AnyLogEntry], known_requests: Sequence[Sequence[str]]
 ) -> list[AnyLogEntry]:
-    by_attempt = _group_by_attempt(task_entries)
-    own_entries = by_attempt[str(key.ti_id)]
-    if len(own_entries) == len(task_entries):
-        return own_entries
-    request_details = [line.details for line in audit_log.filter_by_kind(own_entries, AboutRequest)]
-    # A retry takes over the answers of the attempts before it.
-    ids = {str(key.ti_id), *_list_attempt_ids(own_entries)}
-    is_in_loop = any(details.iteration for details in request_details)
-    if key.has_row and not is_in_loop and not any(entry.event == Event.ANSWER for entry in own_entries):
+    """Return the entries of a request, and those without its IDs that the export must not lose."""
+    if all(get_attempt_id(entry) == str(key.ti_id) for entry in task_entries):
+        return task_entries
+    request = map_attempts_to_requests(task_entries, known_requests).get(str(key.ti_id), RecordedRequest())
+    ids = set(map(get_attempt_id, request.entries))
+    is_in_loop = any(entry.details.iteration for entry in request.filter_entries(AboutRequest))
+    if key.has_row and not is_in_loop and not any(entry.event == Event.ANSWER for entry in request.entries):
         # Before Airflow 3.4, a cleared task keeps its row under a new ID. Entries of version 1 have no ID.
-        ids |= {
-            _get_attempt_id(entry)
-            for entry in task_entries
-            if entry.logged_at >= key.last_activity_at - _CLOCK_SLACK
-        }
+        later_entries = [
+            entry for entry in task_entries if entry.logged_at >= key.last_activity_at - _CLOCK_SLACK
+        ]
+        ids.update(map_attempts_to_requests(later_entries, ()))
     # An unreadable entry may have lost its ID.
-    try_numbers = {entry.try_number for entry in own_entries}
+    try_numbers = {entry.try_number for entry in request.entries}
     return [
         entry
         for entry in task_entries
-        if _get_attempt_id(entry) in ids or (_is_damaged(entry) and entry.try_number in try_numbers)
+        if get_attempt_id(entry) in ids or (_is_damaged(entry) and entry.try_number in try_numbers)
     ]
-
-
-def _get_attempt_id(entry: AnyLogEntry) -> str:
-    return entry.details.ti_id or ""
 
 
 def _is_damaged(entry: AnyLogEntry) -> bool:
     return isinstance(entry.details, Unreadable) and entry.details.ti_id is None
 
 
-def read_recorded_attempts(user: BaseUser, task_key: TaskKey) -> list[RecordedAttempt]:
-    """Return all recorded attempts of a task instance that *user* may read, latest first."""
+def read_recorded_requests(user: BaseUser, task_key: TaskKey) -> list[RecordedRequest]:
+    """Return all recorded requests of a task instance that *user* may read, latest first."""
     if not filter_permitted_dags(user, [task_key.dag_id], READ_PERMISSION):
         return []
     # After a run is deleted, only the entries themselves record their iteration.
-    entries = _group_by_attempt(
-        reading.read_entries(task_key._replace(iteration=None), *history.EVENTS, limit=5_000)
-    )
-    attempts = [
-        RecordedAttempt(
-            ti_id,
-            attempt_entries[-1].logged_at,
-            attempt_entries,
-            retried_entries=_list_retried_entries(ti_id, entries),
-        )
-        for ti_id, attempt_entries in reversed(entries.items())
-    ]
+    log_entries = reading.read_entries(task_key._replace(iteration=None), *history.EVENTS, limit=5_000)
+    by_attempt = map_attempts_to_requests(log_entries, read_known_requests({task_key[:4]}))
+    latest_ids = dict.fromkeys(by_attempt[get_attempt_id(entry)].ti_id for entry in log_entries)
+    requests = [by_attempt[ti_id] for ti_id in reversed(latest_ids)]
     if not isinstance(task_key.iteration, int):
-        return attempts
-    return [attempt for attempt in attempts if attempt.task_key.iteration in (None, task_key.iteration)]
+        return requests
+    return [request for request in requests if request.task_key.iteration in (None, task_key.iteration)]
 
 
 def _read_closed_keys(
     filters: inbox.RequestFilters, order: inbox.Order, limit: int
 ) -> list[history.ClosedRequestKey]:
-    """Return up to *limit* keys, excluding requests that reopen once their latest vote is counted."""
+    """Return up to *limit* keys, excluding requests that go on after their latest vote or in a retry."""
     fetch_limit = limit
     while True:
         keys = history.read_keys(filters, order, fetch_limit)
         active_records = inbox.load_records([str(key.ti_id) for key in keys if key.is_active])
-        pending_ids = {
+        continued_ids = {
             ti_id
             for ti_id, record in active_records.items()
             if StoredRequest.from_record_ignoring_errors(record).is_pending
         }
-        closed_keys = [key for key in keys if str(key.ti_id) not in pending_ids]
+        continued_ids |= _find_retried_attempts([key for key in keys if key.is_active or not key.has_row])
+        closed_keys = [key for key in keys if str(key.ti_id) not in continued_ids]
         if len(closed_keys) >= limit or len(keys) < fetch_limit:
             return closed_keys[:limit]
         fetch_limit *= 2
 
 
-def _group_by_attempt(entries: Iterable[AnyLogEntry]) -> defaultdict[str, list[AnyLogEntry]]:
-    grouped = defaultdict(list)
-    for entry in entries:
-        grouped[_get_attempt_id(entry)].append(entry)
-    return grouped
+def _find_retried_attempts(keys: Sequence[history.ClosedRequestKey]) -> set[str]:
+    """Return the attempts whose request is pending or has a later key, although no entry says so."""
+    restarted_records = records.read_restarted_tasks({key.task for key in keys})
+    ids_by_request = attempts.read_attempt_ids_by_request(restarted_records)
+    retried_ids = set[str]()
+    for record in restarted_records:
+        *earlier_ids, _ = ids_by_request[record.ti_id][-1]
+        status = StoredRequest(record, state=None).status
+        if status is not RequestStatus.OVER or (record.row and record.row.responded_at):
+            retried_ids.update(earlier_ids)
+        if earlier_ids and status is RequestStatus.NOT_ASKED:  # It has the row of an earlier attempt.
+            retried_ids.add(record.ti_id)
+    known_requests = [ids for requests in ids_by_request.values() for ids in requests]
+    candidate_ids = {ti_id for ids in known_requests for ti_id in ids[:-1]} - retried_ids
+    candidates = [key for key in keys if str(key.ti_id) in candidate_ids]
+    by_attempt = _read_requests_by_attempt(candidates, known_requests)
+    return retried_ids | {key.ti_id for key in candidates if by_attempt[key.ti_id].ti_id != key.ti_id}

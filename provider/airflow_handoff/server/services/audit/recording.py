@@ -139,6 +139,9 @@ def record_outcome(record: RequestRecord, xcom_value: object) -> None:
         return
     if _read_last_event(record) == Event.OUTCOME:
         return
+    if record.row is None and record.is_restarted and not outcome["outcome"].endswith("_by_rule"):
+        attempts.copy_latest_row(record)  # The retry has recovered the answers, and so has not asked.
+        record = records.read_attempt(record.ti_id) or record
     request = StoredRequest.from_record_ignoring_errors(record)
     digest = outcome.get("digest") or None
     kind = outcome.get("kind") or None
@@ -157,6 +160,9 @@ def record_outcome(record: RequestRecord, xcom_value: object) -> None:
     )
     if details.timedout and request.state is not None:
         details.recovery = _build_recovery_record(request)
+        # The pushed outcome has no answer with a custom XCom backend, or without ``do_xcom_push``.
+        if details.outcome in ("answered", "branched") and not details.chosen_options:
+            details.chosen_options = list(request.state.defaults or ())
     snapshot = None
     if settings.get_boolean("audit_snapshots"):
         snapshot = _build_outcome_snapshot(request, details, outcome)
@@ -178,7 +184,7 @@ def _build_outcome_snapshot(
     if "subject" in outcome:  # approve_if creates no HITL row.
         question = Question(subject=outcome["subject"], options=())
     elif request.state is None and (answer_snapshot := _read_deciding_snapshot(record, details)):
-        # A retry has recovered the answers, and so has neither a state nor, on Airflow 3.4, a row.
+        # A retry has recovered the answers, and so has no state.
         if corrected_result:
             return snapshots.rebuild_with_result(record, answer_snapshot, corrected_result)
         return answer_snapshot
