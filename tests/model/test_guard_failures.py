@@ -17,7 +17,7 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import dags, starts
 from airflow_handoff.operators.hitl import ApprovalOperator
 from airflow_handoff.server.middleware import dispatch, fallback
-from airflow_handoff.server.services.lists import approval_keys
+from airflow_handoff.server.services.tasks import graphs
 
 
 def guarded(**arguments):
@@ -104,7 +104,7 @@ def test_task_does_not_start_while_the_database_fails(airflow, monkeypatch):
 
 def test_task_does_not_start_if_no_version_of_its_dag_is_stored(airflow, monkeypatch):
     run = Payments(airflow, guarded)
-    approval_keys._load_cached_graph.cache_clear()
+    graphs.CACHE.clear()
     monkeypatch.setattr(dags, "read_serialized_dag", lambda *_: {})
     monkeypatch.setattr(fallback, "iter_serialized_dags", lambda _: ())
     assert run.mark("prepare", user="olaf").status_code == 200
@@ -114,7 +114,7 @@ def test_task_does_not_start_if_no_version_of_its_dag_is_stored(airflow, monkeyp
 
 def test_unknown_dag_format_stops_only_dags_with_approvals(airflow, monkeypatch):
     run, read = Payments(airflow, guarded), dags.read_serialized_dag
-    approval_keys._load_cached_graph.cache_clear()
+    graphs.CACHE.clear()
     monkeypatch.setattr(dags, "read_serialized_dag", lambda *key: {**read(*key), "__version": 4})
     assert (run.clear("total").status_code, run.mark("ask").status_code) == (503, 503)
     assert (run.mark("prepare", user="olaf").status_code, run.paid) == (200, [])

@@ -14,7 +14,7 @@ from airflow_handoff._store import dags
 from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.operators.callback import ExternalCallbackOperator
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLEntryOperator
-from airflow_handoff.server.services.lists import approval_keys
+from airflow_handoff.server.services.tasks import graphs
 
 
 def quoting(operator=ApprovalOperator, **arguments):
@@ -84,7 +84,7 @@ def test_task_that_failed_before_the_request_opened_can_be_retried(airflow):
 @pytest.mark.parametrize("has_latest", [True, False])
 def test_missing_serialized_dag_does_not_allow_the_clear(airflow, monkeypatch, has_latest):
     run, read = Payments(airflow, quoting()), dags.read_serialized_dag
-    approval_keys._load_cached_graph.cache_clear()
+    graphs.CACHE.clear()
     monkeypatch.setattr(
         dags,
         "read_serialized_dag",

@@ -19,7 +19,7 @@ from sqlalchemy import delete, func, select, table
 from airflow_handoff._request import skipping
 from airflow_handoff.compat.versions import HAS_GROUP_SKIP_BY_INDEX, HAS_REGIONS
 from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalSummaryOperator, HITLOperator
-from airflow_handoff.server.services.lists import approval_keys
+from airflow_handoff.server.services.tasks import graphs
 
 pay_any = pay.override(trigger_rule="none_failed_min_one_success")
 
@@ -343,7 +343,7 @@ def test_rejected_first_item_does_not_get_past_an_empty_operator(airflow):
 
 def test_missing_serialized_dag_does_not_count_as_having_no_approval(airflow, monkeypatch):
     run = Payments(airflow, chain)
-    approval_keys._load_cached_graph.cache_clear()
+    graphs.CACHE.clear()
     monkeypatch.setattr("airflow_handoff._store.dags.read_serialized_dag", lambda *_: {})
     assert run.mark("prepare", user="olaf").status_code == 200
     assert (run.paid, run.state("pay")) == ([], "failed")

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import functools
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Literal, NamedTuple
 
 from airflow_handoff._schema.keys import Event, XCom
 from airflow_handoff.hitl.guards.edits import NewPaths, OtherVersion, find_new_paths
-from airflow_handoff.hitl.guards.graph import Graph, Node
+from airflow_handoff.hitl.guards.graph import Graph, Node, cache_on_graph
 from airflow_handoff.hitl.guards.task_records import TaskRecords
 from airflow_handoff.hitl.guards.trigger_rules import can_start_early
 
@@ -61,7 +60,7 @@ def classify_branch(node: Node) -> Literal["branch", "short circuit"] | None:
     return "branch" if "Branch" in node.arguments["task_type"] else "short circuit"
 
 
-@functools.lru_cache(maxsize=256)
+@cache_on_graph(max_entries=1)
 def find_branches(graph: Graph) -> Mapping[str, Branch]:
     """Return the branches by task ID, except those whose paths all rejoin before each approval."""
     decision_ids = frozenset(name for name, node in graph.nodes.items() if node.kind == "decision")

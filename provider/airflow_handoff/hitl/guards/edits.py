@@ -7,12 +7,12 @@ not conclude that the whole path was not chosen, and must not open a renamed pat
 
 from __future__ import annotations
 
-import functools
+import weakref
 from collections.abc import Iterable
 from typing import NamedTuple
 
 from airflow_handoff.hitl.guards import trigger_rules
-from airflow_handoff.hitl.guards.graph import Graph
+from airflow_handoff.hitl.guards.graph import Graph, cache_on_graph
 
 
 class OtherVersion(NamedTuple):
@@ -36,7 +36,6 @@ class NewPaths(NamedTuple):
     unknown: frozenset[str] = frozenset()
 
 
-@functools.lru_cache(maxsize=1024)
 def find_new_paths(
     graph: Graph, branch_id: str, followed: frozenset[str], made_in: OtherVersion | None
 ) -> NewPaths:
@@ -50,6 +49,15 @@ def find_new_paths(
     old = made_in.graph
     if old is None or branch_id not in old.nodes:
         return NewPaths() if followed <= children else NewPaths(unknown=children - followed)
+    return _compare_paths(graph, weakref.ref(old), branch_id, followed)
+
+
+@cache_on_graph(max_entries=256)
+def _compare_paths(
+    graph: Graph, old_reference: weakref.ref[Graph], branch_id: str, followed: frozenset[str]
+) -> NewPaths:
+    old = old_reference()
+    assert old is not None  # noqa: S101 - the caller holds it
     comparison = _Comparison(old, graph, branch_id, followed)
     if all(old.nodes[name].kind == "summary" for name in comparison.chosen_heads):
         # A rejection follows nothing but summaries, and only another summary can take the place of one.

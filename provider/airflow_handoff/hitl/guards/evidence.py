@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import NamedTuple
@@ -11,7 +10,13 @@ from airflow_handoff._schema.keys import Event
 from airflow_handoff.hitl.guards import earlier_formats, edited_items, trigger_rules
 from airflow_handoff.hitl.guards.denials import Denial
 from airflow_handoff.hitl.guards.edits import NewPaths, OtherVersion, find_new_paths
-from airflow_handoff.hitl.guards.graph import Graph, Node, find_tasks_mapped_over, withholds_result
+from airflow_handoff.hitl.guards.graph import (
+    Graph,
+    Node,
+    cache_on_graph,
+    find_tasks_mapped_over,
+    withholds_result,
+)
 from airflow_handoff.hitl.guards.routing import ItemMatches, Routing
 from airflow_handoff.hitl.guards.task_records import TaskRecords
 from airflow_handoff.hitl.policy import BRANCH, CONTINUE
@@ -202,7 +207,7 @@ def infer_rejection_routing(graph: Graph, approval: Node, rules: TaskRules | Non
     )
 
 
-@functools.lru_cache(maxsize=4096)
+@cache_on_graph(max_entries=1024)
 def find_tasks_stopped_by_rejection(graph: Graph, approval_id: str) -> frozenset[str]:
     """Return the tasks that do not run after a rejection, although their trigger rules accept skips."""
     approval = graph.nodes[approval_id]

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import graphlib
 import json
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
-from functools import cached_property
-from typing import Any, Literal
+from functools import cached_property, lru_cache, partial, wraps
+from typing import Any, Concatenate, Literal, ParamSpec, TypeVar
 
 import msgspec
 
@@ -23,6 +23,9 @@ DeciderKind = Literal["request", "decision", "summary", "gate"]
 #: The formats of serialized Dags in Airflow 3.0 to 3.4.
 _VERSIONS = (2, 3)
 _LOOP_GATE = "LoopGateOperator"
+
+P = ParamSpec("P")
+R = TypeVar("R")
 
 
 class UnreadableDag(HandoffError):
@@ -107,6 +110,8 @@ class Graph:
         parents = _find_parents(tasks)
         if not any(parents.values()) and any(_has_task_id_list(task, tasks) for task in tasks.values()):
             raise UnreadableDag(f"The dependencies of Dag {serialized.get('dag_id')} have an unknown format.")
+        #: The cache of each function that uses :func:`cache_on_graph`.
+        self.derived_values: dict[object, Callable[..., Any]] = {}
         #: All tasks, each after its upstream tasks.
         self.nodes: dict[str, Node] = {}
         #: The upstream tasks of each task that are requests, summaries or loop gates.
@@ -180,6 +185,27 @@ class Graph:
             pending += neighbor_ids - relative_ids
             relative_ids |= neighbor_ids
         return relative_ids
+
+
+def cache_on_graph(
+    max_entries: int,
+) -> Callable[[Callable[Concatenate[Graph, P], R]], Callable[Concatenate[Graph, P], R]]:
+    """Store the results of a function on its graph, so that they are forgotten with it.
+
+    Its other arguments and its results must not keep another graph alive.
+    """
+
+    def decorate(function: Callable[Concatenate[Graph, P], R]) -> Callable[Concatenate[Graph, P], R]:
+        @wraps(function)
+        def get_value(graph: Graph, /, *args: P.args, **kwargs: P.kwargs) -> R:
+            if function not in graph.derived_values:
+                graph.derived_values[function] = lru_cache(max_entries)(partial(function, graph))
+            value: R = graph.derived_values[function](*args, **kwargs)
+            return value
+
+        return get_value
+
+    return decorate
 
 
 def _check_nodes(dag_id: str | None, nodes: Collection[Node]) -> None:

@@ -25,7 +25,7 @@ from airflow_handoff.hitl.guards.evidence import (
     find_tasks_stopped_by_rejection,
     has_same_indexes,
 )
-from airflow_handoff.hitl.guards.graph import Graph, Node
+from airflow_handoff.hitl.guards.graph import Graph, Node, cache_on_graph
 from airflow_handoff.hitl.guards.joins import Choices, Join, JoinCheck, find_join
 from airflow_handoff.hitl.guards.routing import NEED_ONE_SUCCESS, ItemMatches, count_votes_needed
 from airflow_handoff.hitl.guards.trigger_rules import ACCEPT_SKIPS, START_EARLY
@@ -63,7 +63,9 @@ class StartCheck:
             if node.task_id in relevant_ids and graph.upstream_deciders[node.task_id]:
                 if join := find_join(graph, node):
                     self._joins[node.task_id] = join
-                needs = self._find_needed_parents(node)
+                needs = _find_needed_parents(
+                    graph, node.task_id, is_starting=node is self.task, is_join=join is not None
+                )
                 self._needs[node.task_id] = needs
                 relevant_ids |= {parent.task_id for parent in (*needs.required, *needs.alternatives)}
         #: The tasks to evaluate, each after its parents.
@@ -138,29 +140,6 @@ class StartCheck:
                 denial = _deny_if_all_denied(list(by_parent.values()))
             node_denials[index] = denial
         return node_denials
-
-    def _find_needed_parents(self, node: Node) -> _NeededParents:
-        parents = [self.graph.nodes[name] for name in sorted(node.parents)]
-        if node.arguments.get("is_teardown"):  # It may always start, but Airflow runs it only after a setup.
-            if node is self.task:
-                return _NeededParents(required=[], alternatives=[])
-            setups = [parent for parent in parents if parent.arguments.get("is_setup")]
-            return _NeededParents(required=[], alternatives=setups)
-        setups = [] if node.trigger_rule == "always" else self.graph.find_indirect_setups(node)
-        if node.trigger_rule == "all_success":
-            return _NeededParents(required=parents + setups, alternatives=[])
-        if node.trigger_rule not in NEED_ONE_SUCCESS and node.task_id not in self._joins:
-            return _NeededParents(required=setups, alternatives=[])
-        per_item_parent_ids = {
-            parent.task_id
-            for parent in parents
-            if parent.is_mapped and (parent.kind or self.graph.upstream_deciders[parent.task_id])
-        }
-        if per_item_parent_ids:
-            # The task that lists the items has always succeeded, which says nothing about any one item.
-            listing_ids = node.producers - per_item_parent_ids
-            parents = [parent for parent in parents if parent.task_id not in listing_ids]
-        return _NeededParents(required=setups, alternatives=parents)
 
     def _list_relevant_deciders(self, node: Node) -> list[Node]:
         """Return the deciders that may exclude *node*: all for the starting task, and else its parents."""
@@ -322,6 +301,38 @@ class StartCheck:
             return node.task_id not in evidence[parent.task_id].items.results
         related = (node.task_id in decider_evidence.items.related for decider_evidence in evidence.values())
         return parent.task_id not in node.producers and any(related)
+
+
+@cache_on_graph(max_entries=1024)
+def get_start_check(graph: Graph, task_id: str) -> StartCheck:
+    """Return the check for a task."""
+    return StartCheck(graph, task_id)
+
+
+@cache_on_graph(max_entries=4096)  # The checks of all later tasks share the result.
+def _find_needed_parents(graph: Graph, task_id: str, *, is_starting: bool, is_join: bool) -> _NeededParents:
+    node = graph.nodes[task_id]
+    parents = [graph.nodes[name] for name in sorted(node.parents)]
+    if node.arguments.get("is_teardown"):  # It may always start, but Airflow runs it only after a setup.
+        if is_starting:
+            return _NeededParents(required=[], alternatives=[])
+        setups = [parent for parent in parents if parent.arguments.get("is_setup")]
+        return _NeededParents(required=[], alternatives=setups)
+    setups = [] if node.trigger_rule == "always" else graph.find_indirect_setups(node)
+    if node.trigger_rule == "all_success":
+        return _NeededParents(required=parents + setups, alternatives=[])
+    if node.trigger_rule not in NEED_ONE_SUCCESS and not is_join:
+        return _NeededParents(required=setups, alternatives=[])
+    per_item_parent_ids = {
+        parent.task_id
+        for parent in parents
+        if parent.is_mapped and (parent.kind or graph.upstream_deciders[parent.task_id])
+    }
+    if per_item_parent_ids:
+        # The task that lists the items has always succeeded, which says nothing about any one item.
+        listing_ids = node.producers - per_item_parent_ids
+        parents = [parent for parent in parents if parent.task_id not in listing_ids]
+    return _NeededParents(required=setups, alternatives=parents)
 
 
 def get_denial(denials: Denials, index: int | None) -> Denial | None:

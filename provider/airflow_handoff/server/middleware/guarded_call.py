@@ -15,7 +15,7 @@ from airflow_handoff._schema import keys
 from airflow_handoff._store import dags
 from airflow_handoff.hitl.guards.graph import Graph, UnreadableDag
 from airflow_handoff.server.known_dags import KNOWN_DAGS
-from airflow_handoff.server.services.lists import approval_keys
+from airflow_handoff.server.services.tasks import graphs
 
 if TYPE_CHECKING:
     from uuid import UUID
@@ -66,8 +66,8 @@ class GuardedCall:
         """
         try:
             for version in (dag_version_id, None):
-                with contextlib.suppress(approval_keys.DagVersionNotFound):
-                    return approval_keys.read_graph(dag_id, version)
+                with contextlib.suppress(graphs.DagVersionNotFound):
+                    return graphs.read_graph(dag_id, version)
         except UnreadableDag as error:
             if not self.is_op(dag_id):
                 raise HTTPException(503, f"{error} Upgrade Handoff.") from error

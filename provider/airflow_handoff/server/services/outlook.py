@@ -12,10 +12,10 @@ from airflow_handoff._store import stages, starts
 from airflow_handoff.hitl.guards import forecast
 from airflow_handoff.hitl.guards.blocked_work import BlockedWork, find_blocked_work
 from airflow_handoff.hitl.guards.consequences import Consequences, OpenRequest, TaskStates
-from airflow_handoff.hitl.guards.graph import Graph, Node, UnreadableDag
+from airflow_handoff.hitl.guards.graph import Graph, Node, UnreadableDag, cache_on_graph
 from airflow_handoff.hitl.presentation.next_steps import Survivors
-from airflow_handoff.server.services.lists import approval_keys
 from airflow_handoff.server.services.request import StoredRequest
+from airflow_handoff.server.services.tasks import graphs
 from airflow_handoff.server.services.tasks.starts import find_denial_after_edit, may_be_edited
 from airflow_handoff.server.services.users.identity import resolve_account
 
@@ -73,9 +73,9 @@ class Outlook:
             return Prediction({})
         version = version_info.version_id
         try:
-            graph = approval_keys.read_graph(record.dag_id, version, version_info.dag_hash)
+            graph = graphs.read_graph(record.dag_id, version, version_info.dag_hash)
             question = forecast.classify_request(state, str(version))
-        except (approval_keys.DagVersionNotFound, FormatTooNew, UnreadableDag):
+        except (graphs.DagVersionNotFound, FormatTooNew, UnreadableDag):
             return Prediction({})
         if graph is None or record.task_id not in graph.nodes or graph.nodes[record.task_id].loop:
             return Prediction({})
@@ -119,8 +119,7 @@ def _find_skipped_parent(node: Node, task_states: TaskStates) -> str | None:
     )
 
 
-# A task can have thousands of children. Each version of a Dag has one graph object.
-@functools.lru_cache(maxsize=256)
+@cache_on_graph(max_entries=8)  # A task can have thousands of children.
 def _list_relevant_tasks(graph: Graph, task_id: str) -> tuple[set[str], set[str]]:
     """Return the tasks whose states matter, and those of which only the request's own item does."""
     node = graph.nodes[task_id]
@@ -128,7 +127,7 @@ def _list_relevant_tasks(graph: Graph, task_id: str) -> tuple[set[str], set[str]
     return task_ids, {name for name in task_ids if graph.nodes[name].has_same_groups(node)}
 
 
-@functools.lru_cache(maxsize=256)
+@cache_on_graph(max_entries=8)
 def predict_run(
     graph: Graph,
     task_id: str,

@@ -23,8 +23,8 @@ from airflow_handoff.server.pages.html import build_page_query
 from airflow_handoff.server.pages.request import answer_values, timeline
 from airflow_handoff.server.services.audit import reading
 from airflow_handoff.server.services.descriptions import read_description
-from airflow_handoff.server.services.lists import approval_keys
 from airflow_handoff.server.services.request import StoredRequest
+from airflow_handoff.server.services.tasks import graphs
 from airflow_handoff.server.services.tasks.decisions import read_recorded_items
 from airflow_handoff.server.services.users.display_names import DisplayNames
 from airflow_handoff.server.services.users.identity import find_account, resolve_account
@@ -200,8 +200,8 @@ def _match_map_indexes(record: RequestRecord) -> dict[str, int]:
     index = record.map_index
     indexes_by_task = {task_id: index}
     graph = None
-    with contextlib.suppress(approval_keys.DagVersionNotFound, UnreadableDag):
-        graph = approval_keys.read_graph(record.dag_id, record.dag_version_id)
+    with contextlib.suppress(graphs.DagVersionNotFound, UnreadableDag):
+        graph = graphs.read_graph(record.dag_id, record.dag_version_id)
     if graph is None or task_id not in graph.nodes:
         return indexes_by_task
     nodes = graph.nodes

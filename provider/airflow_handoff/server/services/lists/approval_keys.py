@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Mapping
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from airflow_handoff._schema import keys
 from airflow_handoff._schema.envelopes import strip_envelopes
@@ -13,17 +13,9 @@ from airflow_handoff._schema.formats import FormatTooNew
 from airflow_handoff._store import dags, records
 from airflow_handoff.hitl.guards import graph, stored_rules
 from airflow_handoff.hitl.task_rules import TaskRules
-from airflow_handoff.server.known_dags import KNOWN_DAGS
-
-if TYPE_CHECKING:
-    from uuid import UUID
 
 #: A version changes if all of its runs are deleted. Lists need the keys too often to check its hash.
 _CACHE_SECONDS = 30
-
-
-class DagVersionNotFound(LookupError):
-    """Raised when the database has no serialized Dag for a version."""
 
 
 def read_approval_keys(dag_id: str, dag_version_id: str | None) -> Mapping[str, str]:
@@ -53,34 +45,6 @@ def read_task_rules(task: Mapping[str, Any]) -> TaskRules:
         return stored_rules.read_task_rules(fields)
     except FormatTooNew:
         return stored_rules.derive_task_rules(fields)
-
-
-def read_graph(
-    dag_id: str, dag_version_id: UUID | str | None, dag_hash: str | None = None
-) -> graph.Graph | None:
-    """Return the structure of a Dag version, or ``None`` if it has no Handoff HITL task.
-
-    :param dag_hash: The version's current hash, which saves a query.
-    :raises DagVersionNotFound: If the version is not stored. This result is not cached.
-    :raises UnreadableDag: If it has approvals, and a format that this release does not know.
-    """
-    if not dag_version_id:
-        return _load_graph(dag_id, dag_version_id=None)
-    return _load_cached_graph(
-        dag_id, str(dag_version_id), dag_hash or dags.read_version_hash(str(dag_version_id))
-    )
-
-
-def _load_graph(dag_id: str, dag_version_id: str | None, _dag_hash: str | None = None) -> graph.Graph | None:
-    if not (serialized := dags.read_serialized_dag(dag_id, dag_version_id)):
-        raise DagVersionNotFound(f"Dag {dag_id} has no serialized version {dag_version_id}.")
-    dag_graph = graph.read_graph(serialized)
-    if dag_graph is not None:
-        KNOWN_DAGS.add(dag_id)
-    return dag_graph
-
-
-_load_cached_graph = lru_cache(maxsize=4096)(_load_graph)
 
 
 def is_handoff_task(ti: Any) -> bool:

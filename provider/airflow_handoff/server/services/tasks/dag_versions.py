@@ -7,7 +7,6 @@ task that had no state when the Dag was edited, and a clear on the latest versio
 from __future__ import annotations
 
 import bisect
-import functools
 from collections.abc import Iterator
 from datetime import datetime
 
@@ -15,6 +14,7 @@ from airflow_handoff._store import dags
 from airflow_handoff._store.starts import EffectiveVersion, Ending
 from airflow_handoff.hitl.guards.edits import OtherVersion
 from airflow_handoff.hitl.guards.graph import Graph
+from airflow_handoff.server.services.tasks import graphs
 
 
 class RunVersions:
@@ -88,18 +88,9 @@ class RunVersions:
         if version_id is None:
             return None
         if version_id not in self._graphs:
-            dag_hash = dags.read_version_hash(version_id)
-            graph = None if dag_hash is None else _load_graph(self.current.dag_id, version_id, dag_hash)
-            self._graphs[version_id] = graph
+            self._graphs[version_id] = graphs.read_earlier_graph(self.current.dag_id, version_id)
         return self._graphs[version_id]
 
 
 def _has_children(graph: Graph | None, task_id: str, children: frozenset[str]) -> bool:
     return graph is not None and task_id in graph.nodes and children <= graph.nodes[task_id].children
-
-
-@functools.lru_cache(maxsize=256)
-def _load_graph(dag_id: str, version_id: str, _dag_hash: str) -> Graph | None:
-    """Read a version, which need not have an approval yet."""
-    serialized = dags.read_serialized_dag(dag_id, version_id)
-    return Graph(serialized) if serialized else None

@@ -17,11 +17,9 @@ from airflow_handoff.hitl.guards.evidence import Evidence
 from airflow_handoff.hitl.guards.graph import Graph, Node
 from airflow_handoff.hitl.guards.joins import Choices
 from airflow_handoff.hitl.guards.routing import ItemMatches
-from airflow_handoff.hitl.guards.start_check import Denials, StartCheck, get_denial
+from airflow_handoff.hitl.guards.start_check import Denials, StartCheck, get_denial, get_start_check
 from airflow_handoff.hitl.guards.task_records import TaskRecords
 from airflow_handoff.server.services.tasks.dag_versions import RunVersions
-
-_get_start_check = functools.lru_cache(maxsize=4096)(StartCheck)
 
 
 class Evaluation(NamedTuple):
@@ -52,7 +50,7 @@ class Evaluation(NamedTuple):
 
 def evaluate_start(versions: RunVersions, record: RequestRecord) -> Evaluation:
     """Check a task instance that has a deciding task upstream."""
-    check = _get_start_check(versions.graph, record.task_id)
+    check = get_start_check(versions.graph, record.task_id)
     evidence_by_task = _read_evidence(check, versions, record)
     choices = _read_choices(check, versions, record)
     return Evaluation(evidence_by_task, choices, check.evaluate_all(evidence_by_task, choices))

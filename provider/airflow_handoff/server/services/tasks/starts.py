@@ -10,8 +10,7 @@ from airflow_handoff._text import abbreviate_names, shorten_text
 from airflow_handoff.hitl.guards.denials import DECIDED_REMEDY, NOTE_PREFIX, Denial
 from airflow_handoff.hitl.guards.graph import Graph
 from airflow_handoff.hitl.presentation.text import escape_markdown
-from airflow_handoff.server.services.lists import approval_keys
-from airflow_handoff.server.services.tasks import decisions, edited_runs
+from airflow_handoff.server.services.tasks import decisions, edited_runs, graphs
 from airflow_handoff.server.services.tasks.dag_versions import RunVersions
 
 #: Counts the task instances that the start check has stopped, by Dag, state and reason.
@@ -23,7 +22,7 @@ def enforce_approvals(ti_id: str) -> tuple[str, str] | None:
     """Stop the task instance if it must not start, and return its new state with the reason."""
     if (current := starts.read_effective_dag_version(ti_id)) is None:
         raise LookupError(f"Task instance {ti_id} no longer exists.")
-    graph = approval_keys.read_graph(current.dag_id, current.version_id, current.dag_hash)
+    graph = graphs.read_graph(current.dag_id, current.version_id, current.dag_hash)
     was_stopped = NOTE_PREFIX in (current.task_note or "")
     if graph is not None and graph.upstream_deciders.get(current.task_id):
         if (record := records.read_attempt(ti_id)) is None:
