@@ -104,6 +104,12 @@ def fetch_turned_away(ti: Any) -> list[Any]:
     return _fetch_list(ti, Call.TURNED_AWAY)
 
 
+def fetch_earlier_decisions(ti: Any) -> list[Any]:
+    """Return how the task's request was decided before it was cleared."""
+    reply = comms.pull_from_database(ti, Call.EARLIER_DECISIONS)
+    return list(reply["decisions"]) if reply else []
+
+
 def fetch_requester(ti: Any) -> RequesterInfo | None:
     """Identify the requester, or return ``None`` without the plugin."""
     reply: RequesterInfo | None = comms.pull_from_database(ti, Call.REQUESTER)

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from datetime import timedelta
 from typing import Any
 
 from airflow_handoff._lint.approvers import UNKNOWN, describe_approvers
 from airflow_handoff._lint.prediction import Prediction
 from airflow_handoff._lint.tasks import RequestTask
-from airflow_handoff._lint.timeouts import has_deadline
+from airflow_handoff._lint.timeouts import has_deadline, is_cut_short_by_run, read_duration
 from airflow_handoff._request import arguments, conditions
 from airflow_handoff._text import abbreviate_names
 from airflow_handoff.hitl.approvers import join_with_and
@@ -45,7 +44,7 @@ def serialize_explanation(prediction: Prediction) -> dict[str, Any]:
     request = prediction.request
     timeout = None
     if prediction.timeout:
-        duration = _read_duration(request)
+        duration = read_duration(request)
         timeout = {
             "seconds": duration.total_seconds() if duration else None,
             "defaults": prediction.timeout_options,
@@ -101,6 +100,8 @@ def _describe_failure(request: RequestTask) -> str:
 
 def _describe_timeout(prediction: Prediction) -> str:
     outcome = prediction.timeout
+    if is_cut_short_by_run(prediction.request):
+        return "the Dag run fails, because dagrun_timeout ends before response_timeout"
     if outcome is None:
         return (
             "waits until the Dag run times out" if prediction.request.dag.dagrun_timeout else "keeps waiting"
@@ -112,9 +113,9 @@ def _describe_timeout(prediction: Prediction) -> str:
 
 
 def _label_timeout(request: RequestTask) -> str:
-    if not has_deadline(request):
+    if not has_deadline(request) or is_cut_short_by_run(request):
         return "No answer"
-    if (duration := _read_duration(request)) is None:
+    if (duration := read_duration(request)) is None:
         return "No answer in time"
     seconds = duration.total_seconds()
     if request.arguments.get("business_hours"):
@@ -123,11 +124,6 @@ def _label_timeout(request: RequestTask) -> str:
         if seconds % length == 0:
             return f"No answer in {seconds / length:g} {unit}"
     return f"No answer in {seconds:g} s"
-
-
-def _read_duration(request: RequestTask) -> timedelta | None:
-    timeout = request.read_question_argument("response_timeout")
-    return arguments.parse_relative_timeout(timeout) if arguments.is_literal(timeout) else None
 
 
 def _list_notes(prediction: Prediction) -> Iterator[str]:

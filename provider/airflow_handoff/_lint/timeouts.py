@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 
 from airflow_handoff._lint.tasks import RequestTask
-from airflow_handoff._request.arguments import is_literal, to_string_list
+from airflow_handoff._request.arguments import is_literal, parse_relative_timeout, to_string_list
 from airflow_handoff.compat.structure import MappedOperator
 from airflow_handoff.hitl.question import REJECT
 from airflow_handoff.hitl.timeouts import TimeoutAction, decide_timeout_action
@@ -20,9 +20,22 @@ def has_deadline(request: RequestTask) -> bool:
     return timeout is not None and not (isinstance(timeout, timedelta) and not timeout)
 
 
+def read_duration(request: RequestTask) -> timedelta | None:
+    """Return ``response_timeout`` if it is a literal duration."""
+    timeout = request.read_question_argument("response_timeout")
+    return parse_relative_timeout(timeout) if is_literal(timeout) else None
+
+
+def is_cut_short_by_run(request: RequestTask) -> bool:
+    """Return whether ``dagrun_timeout`` always ends the run before the request's own deadline."""
+    duration = read_duration(request)
+    run_timeout = request.dag.dagrun_timeout
+    return bool(duration and run_timeout and run_timeout <= duration)
+
+
 def predict_timeout_action(request: RequestTask) -> TimeoutAction | None:
-    """Return what a timeout does, or ``None`` if the request has no deadline."""
-    if not has_deadline(request):
+    """Return what a timeout does, or ``None`` if the request cannot reach a deadline."""
+    if not has_deadline(request) or is_cut_short_by_run(request):
         return None
     on_timeout = request.arguments.get("on_timeout")
     defaults = request.read_question_argument("defaults")

@@ -101,6 +101,7 @@ class Call:
     REQUESTER = "handoff_requester"
     EMAIL_ADDRESSES = "handoff_email_addresses_"
     ROLE_MEMBERS = "handoff_role_members_"
+    EARLIER_DECISIONS = "handoff_earlier_decisions"
     TURNED_AWAY = "handoff_turned_away"
     ATTEMPTS = "handoff_attempts"
     CURRENT_ATTEMPTS = "handoff_current_attempts_of_"

@@ -18,9 +18,9 @@ from airflow_handoff.client import calls, times
 from airflow_handoff.client.cli import add_server_options, create_client, dump_request
 from airflow_handoff.client.client import HandoffClient
 from airflow_handoff.client.errors import ClientError, InvalidUse, RequestNotFound
+from airflow_handoff.client.present import render_body_text
 from airflow_handoff.client.profile import Connection, resolve_connection
 from airflow_handoff.client.request import Request
-from airflow_handoff.hitl.presentation.markdown import render_text
 
 MAX_PAGE_SIZE = 200
 INSTALL_HINT = "The MCP server requires the mcp package. Run `pip install 'mcp>=2.0' httpx rich`."
@@ -97,7 +97,7 @@ def build_server(client: HandoffClient, *, allow_answer: bool) -> Any:
 
 def _dump_request_with_text(request: Request, base_url: str) -> dict[str, Any]:
     """Add the body as users read it, because its Markdown source has escape characters."""
-    return {**dump_request(request, base_url), "body_text": render_text(request.body, limit=None)}
+    return {**dump_request(request, base_url), "body_text": render_body_text(request)}
 
 
 def _fetch_page(

@@ -92,22 +92,38 @@ def _format_request_cells(request: Request) -> tuple[str, ...]:
         subject += f" (partition {request.partition_key})"
     for obstacle in request.obstacles:
         subject += f" [{obstacle['title']}]"
+    due_at = _get_due_time(request) if request.waiting else None
     cells = (
         str(request.ref),
         subject,
         " | ".join(request.options),
         "external callback" if is_callback(request) else _format_status(description) or assignees,
         times.format_relative_time(request.asked_at),
-        times.format_relative_time(facts["expires_at"]) if facts.get("expires_at") else "",
+        times.format_relative_time(due_at) if due_at else "",
     )
     return tuple(map(_sanitize_line, cells))
+
+
+def _get_due_time(request: Request) -> Any:
+    """Servers before 0.9 report only the response deadline, even if the Dag run times out first."""
+    return (request.description or {}).get("due_at") or (request.handoff or {}).get("expires_at")
+
+
+def _describe_deadline(request: Request) -> str | None:
+    due_text = times.format_time_with_age(_get_due_time(request))
+    return "\n".join(filter(None, (due_text, (request.description or {}).get("at_deadline")))) or None
+
+
+def render_body_text(request: Request) -> str:
+    """Return the body as users read it, without rows that the deciding answer has outdated."""
+    return render_text((request.description or {}).get("body") or request.body, limit=None)
 
 
 def _format_status(description: Mapping[str, Any]) -> str:
     """Return the status in one line. Servers before 0.8 report none."""
     text = description.get("text", "")
-    if description.get("notice"):
-        return f"{text.removesuffix('.')}. {description['notice']}"
+    if notices := [description[name] for name in ("asked_again", "notice") if description.get(name)]:
+        return " ".join([f"{text.removesuffix('.')}.", *notices])
     return str(text)
 
 
@@ -147,8 +163,9 @@ def _build_question_rows(request: Request) -> list[tuple[str, object]]:
         ("partition", request.partition_key),
         ("state", f"{request.state}, try {request.try_number}"),
         ("digest", request.digest),
+        ("notice", (request.description or {}).get("asked_again")),
         ("subject", request.subject),
-        ("body", render_text(request.body, limit=None).rstrip() or None),
+        ("body", render_body_text(request).rstrip() or None),
         ("rows", _describe_download(request)),
         *(("sum", line) for line in (request.description or {}).get("sums", ())),
         *(("earlier", _describe_earlier_answer(answer)) for answer in request.earlier),
@@ -168,7 +185,7 @@ def _build_status_rows(request: Request, url: str) -> list[tuple[str, object]]:
         *(("vote", vote) for vote in _describe_votes(request) if not request.timeline),
         ("you", capitalize_first(request.voted) if request.voted else None),
         ("level", _describe_escalation_level(request)),
-        ("due", times.format_time_with_age((request.handoff or {}).get("expires_at")) or None),
+        ("due", _describe_deadline(request)),
         ("page", _build_page_url(request, url)),
         ("note", _describe_unverified_assignees(request)),
         *(("warning", warning) for warning in request.warnings),
@@ -182,8 +199,9 @@ def _describe_status(request: Request) -> str | None:
 
 
 def _describe_download(request: Request) -> str | None:
+    description = request.description or {}
     has_table = (request.handoff or {}).get("table")
-    if not (has_table or (request.description or {}).get("sums")):
+    if not (has_table or description.get("sums") or description.get("body")):
         return None
     return f"To save all of them, run: handoff download {shlex.quote(str(request.ref))}"
 

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.past_events import PastEvent, is_same_answer
 from airflow_handoff.hitl.question import REJECT, Answer
+from airflow_handoff.hitl.replay import QuestionRecord, hash_name
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.timeouts import find_timeout_action, opened_overdue
 
@@ -31,6 +32,18 @@ class Call:
     is_named: bool
     earlier_answers: Sequence[Answer] = ()
 
+    @classmethod
+    def from_records(cls, record: QuestionRecord, answered: Sequence[QuestionRecord]) -> Call:
+        """Describe the call that follows the answered ones."""
+        return cls(
+            name=hash_name(record["name"]),
+            position=len(answered) + 1,
+            is_named=record["name"] != record.get("subject", record["name"]),
+            earlier_answers=[
+                Answer.model_validate(earlier["answer"]) for earlier in answered if earlier["answer"]
+            ],
+        )
+
 
 @dataclass(frozen=True)
 class Assessment:
@@ -41,6 +54,7 @@ class Assessment:
     :param withdrawal: The withdrawal since the last clear, if there was one.
     :param timeout: The recorded timeout, if no user has responded since.
     :param against_rule: The events because of which ``approve_if`` does not apply.
+    :param uncounted: The objections since the last clear that the request has not counted.
     :param against_timeout: The objections that the timeout would overrule.
     """
 
@@ -49,6 +63,7 @@ class Assessment:
     withdrawal: PastEvent | None
     timeout: PastEvent | None
     against_rule: tuple[PastEvent, ...]
+    uncounted: tuple[PastEvent, ...]
     against_timeout: tuple[PastEvent, ...]
 
 
@@ -69,14 +84,24 @@ def assess_past_events(
         and not any(_replaces_response(later, event) for later in events[index + 1 :])
     ]
     replies = _list_recoverable_replies(current)
+    uncounted = _list_uncounted_objections(objections, current, state, call, seen_try)
     return Assessment(
         replies=tuple(replies),
         overtaken=tuple(reply for reply in replies if _is_overtaken(reply, current, objections, call)),
         withdrawal=_find_withdrawal(current),
         timeout=_find_final_timeout(current),
         against_rule=tuple(event for event in events if _stops_rule(event, state)),
-        against_timeout=_list_overruled_objections(objections, current, state, call, seen_try),
+        uncounted=uncounted,
+        against_timeout=_list_overruled_objections(objections, uncounted, state),
     )
+
+
+def list_lost_objections(
+    events: Sequence[PastEvent], state: RequestState, call: Call | None, try_number: int
+) -> tuple[PastEvent, ...]:
+    """Return the objections from before a retry that the pending request has not counted."""
+    uncounted = assess_past_events(events, state, call=call, seen_try=try_number).uncounted
+    return tuple(event for event in uncounted if event.try_number < try_number)
 
 
 def _is_objection(event: PastEvent, state: RequestState) -> bool:
@@ -182,15 +207,13 @@ def _stops_rule(event: PastEvent, state: RequestState) -> bool:
     return event.kind != "timeout" or event.matches_question(state)
 
 
-def _list_overruled_objections(
+def _list_uncounted_objections(
     objections: Sequence[PastEvent],
     current_events: Sequence[PastEvent],
     state: RequestState,
     call: Call | None,
     seen_try: int | None,
 ) -> tuple[PastEvent, ...]:
-    if not find_timeout_action(state).continues:
-        return ()
     counted_answers = (*state.earlier, *state.votes, *(call.earlier_answers if call else ()))
     # If the rules have changed, the rejections that had ended this round may be counted without ending it.
     rejected_tries = [
@@ -206,13 +229,20 @@ def _list_overruled_objections(
             return False
         return any(is_same_answer(event.answer, answer) for answer in counted_answers)
 
-    lost = [event for event in objections if not event.is_cleared and not is_counted(event)]
+    return tuple(event for event in objections if not event.is_cleared and not is_counted(event))
+
+
+def _list_overruled_objections(
+    objections: Sequence[PastEvent], uncounted: tuple[PastEvent, ...], state: RequestState
+) -> tuple[PastEvent, ...]:
+    if not find_timeout_action(state).continues:
+        return ()
     if not opened_overdue(state):
-        return tuple(lost)
+        return uncounted
     # Nobody could answer this request, so it is not a new chance to object.
     cleared = [event for event in objections if event.is_cleared]
     rejections = [PastEvent(vote) for vote in (*state.earlier, *state.votes) if not vote.approved]
-    return (*cleared, *lost, *rejections)
+    return (*cleared, *uncounted, *rejections)
 
 
 def list_user_names(events: Iterable[PastEvent]) -> list[str]:

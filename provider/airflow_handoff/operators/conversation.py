@@ -278,8 +278,9 @@ class Conversation:
     def _ask_now(self, record: QuestionRecord, question: Question) -> None:
         """Suspend the task with the next question, unless an earlier attempt got its answer or timed out."""
         state = self.operator.build_question_state(self.runner, question)
+        call = Call.from_records(record, self.answered)
         try:
-            ending = self.unused_replies.take_ending(state, _build_call(record, self.answered))
+            ending = self.unused_replies.take_ending(state, call)
         except EqualCallsMoved:
             self.failure = QuestionsChanged(
                 self.position,
@@ -289,6 +290,7 @@ class Conversation:
             raise self.failure from None
         if ending is None:
             self._save_progress(record)
+            self.runner.call = call
             self.runner.open_and_suspend(state)
         self.answered.append(record | ending)
 
@@ -333,18 +335,6 @@ class Conversation:
         if self.position < len(self.answered):
             missing = self.answered[self.position]["name"]
             raise QuestionsChanged(self.position + 1, f"{missing!r} is no longer asked.")
-
-
-def _build_call(record: QuestionRecord, answered: Sequence[QuestionRecord]) -> Call:
-    """Describe the call that follows the answered ones."""
-    return Call(
-        name=replay.hash_name(record["name"]),
-        position=len(answered) + 1,
-        is_named=record["name"] != record.get("subject", record["name"]),
-        earlier_answers=[
-            Answer.model_validate(earlier["answer"]) for earlier in answered if earlier["answer"]
-        ],
-    )
 
 
 def _describe_initial_values(params: Mapping[str, Any]) -> str:
@@ -511,7 +501,7 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
         progress = replay.parse_progress(kept)
         runner = self._create_runner(context, **kept)
         if "name" in progress["asked"]:
-            runner.call = _build_call(progress["asked"], progress["answered"])
+            runner.call = Call.from_records(progress["asked"], progress["answered"])
         finish_latest = None
         try:
             decided = runner.resume(event)

@@ -365,7 +365,13 @@ class RequestDescription(BaseModel):
     checklist: list[Requirement]
     lines: list[str] = Field(description="The checklist in words. Empty if `text` says as much.")
     turned_away: list[str] = Field(description="The users whose answer was not saved.")
-    notice: str | None = Field(description="A sentence about those users.")
+    notice: str | None = Field(
+        description="Sentences about those users, and about answers that a retry has lost."
+    )
+    asked_again: str | None = Field(description="How it was decided before its task was cleared.")
+    due_at: datetime | None = Field(description="Its deadline, or the Dag run's timeout if that is earlier.")
+    at_deadline: str | None = Field(description="A sentence about what happens then.")
+    body: str | None = Field(description="What to show instead of the stored body, if its rows are outdated.")
     sums: list[str] = Field(description="The sums of its table after corrections, in English.")
 
 

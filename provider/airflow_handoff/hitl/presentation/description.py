@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timezone, tzinfo
 from typing import NamedTuple
 
 from airflow_handoff.hitl.approvers import (
@@ -14,6 +14,7 @@ from airflow_handoff.hitl.approvers import (
     list_assignees_and_delegates,
 )
 from airflow_handoff.hitl.policy import Rules
+from airflow_handoff.hitl.presentation import deadlines
 from airflow_handoff.hitl.presentation.checklist import (
     Checklist,
     Item,
@@ -22,6 +23,12 @@ from airflow_handoff.hitl.presentation.checklist import (
     capitalize_you,
     list_checklist_items,
     summarize_checklist,
+)
+from airflow_handoff.hitl.presentation.earlier_attempts import (
+    EarlierAttempts,
+    describe_earlier_decision,
+    describe_uncounted_answers,
+    summarize_earlier_decision,
 )
 from airflow_handoff.hitl.presentation.markdown import render_text
 from airflow_handoff.hitl.presentation.result import render_full_body
@@ -42,7 +49,10 @@ class Circumstances(NamedTuple):
     :param asked_at: When it was first asked, which may have been in an earlier attempt.
     :param ending: Why it is not pending.
     :param final_table: The table of a request that has ended, with the last corrections.
+    :param final_body: What to show instead of the body of its HITL row, if those have outdated it.
     :param turned_away: The users who tried to answer it, and have not answered since.
+    :param earlier: What the attempts before a retry or a clear leave standing.
+    :param deadline: The response deadline, or the timeout of the Dag run if that is earlier.
     :param has_earlier_values: Whether its page shows form values from earlier in the run.
     :param has_blocked_work: Whether its page warns that later tasks cannot run.
     """
@@ -50,7 +60,10 @@ class Circumstances(NamedTuple):
     asked_at: datetime | None = None
     ending: Ending | None = None
     final_table: ShownTable | None = None
+    final_body: str | None = None
     turned_away: tuple[Respondent, ...] = ()
+    earlier: EarlierAttempts = EarlierAttempts()
+    deadline: datetime | None = None
     has_earlier_values: bool = False
     has_blocked_work: bool = False
 
@@ -86,7 +99,7 @@ class Description:
             users += [user for entry in line.awaited for user in (entry.assignee, *entry.delegates)]
         names = {user.name for user in users}
         names.update(name for reply in self.replies for name in (reply.name, reply.on_behalf_of) if name)
-        return names
+        return names | self.circumstances.earlier.list_user_names()
 
     def describe_status(self, format_name: NameFormatter = str) -> Status:
         """Return the short form of the checklist, or the outcome."""
@@ -101,6 +114,29 @@ class Description:
         if self.checklist is None or self.checklist.is_single_answer:
             return []
         return list_checklist_items(self.checklist, format_name)
+
+    def describe_timeout(self) -> str:
+        """Return what happens at the deadline, or an empty string if it has none or no state."""
+        if self.state is None:
+            return ""
+        return deadlines.describe_timeout(self.state, self.circumstances.deadline)
+
+    def describe_earlier_decision(self, format_name: NameFormatter = str, zone: tzinfo = timezone.utc) -> str:
+        """Return how it was decided before a clear, or an empty string if it was not."""
+        decision = self.circumstances.earlier.decision
+        if decision is None:
+            return ""
+        return describe_earlier_decision(decision, self.question.subject, zone, format_name)
+
+    def summarize_earlier_decision(self, zone: tzinfo = timezone.utc) -> str:
+        """Like :meth:`describe_earlier_decision`, for messages and signed links."""
+        decision = self.circumstances.earlier.decision
+        return summarize_earlier_decision(decision, zone) if decision else ""
+
+    def describe_uncounted_answers(self, format_name: NameFormatter = str) -> str:
+        """Return sentences about the answers that were not saved, or that a retry has not counted."""
+        sentences = describe_uncounted_answers(self.circumstances.earlier.objections, format_name)
+        return " ".join([*sentences, self.describe_turned_away(format_name)]).strip()
 
     def describe_turned_away(self, format_name: NameFormatter = str) -> str:
         """Return a sentence about the users who tried to answer, or an empty string if there are none."""
@@ -120,6 +156,8 @@ class Description:
             return self._content_review_reason
         if self.checklist and self.checklist.rejections:
             return "has a rejection"
+        if reason := self.circumstances.earlier.find_review_reason():
+            return reason
         if not all(map(reader.is_same_as, self.turned_away)):
             return "has a user who tried to answer"
         if self.circumstances.has_blocked_work:

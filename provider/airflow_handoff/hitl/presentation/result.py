@@ -135,6 +135,19 @@ def upgrade_row_body(body: str) -> str:
     return _EARLIER_TALLY.sub("", body).replace(_EARLIER_ROWS_ADVICE, ROWS_ADVICE)
 
 
+def remove_result_from_body(body: str, result: ShownResult) -> str:
+    """Return the body of a HITL row without its result, whose table the deciding answer has corrected."""
+    if not result.is_private:
+        description = result.notice
+    elif body.startswith("### Result\n\n") and "\n\n### Description\n\n" in body:
+        description = body.partition("\n\n### Description\n\n")[2]
+    else:
+        description = body.rpartition("\n\n### Result\n\n")[0]
+    return _join_paragraphs(
+        "The rows were corrected. Handoff's request page has the released ones.", description
+    )
+
+
 def render_message_body(state: RequestState) -> str:
     """Return the body for emails and chat messages, which list the form's values separately."""
     result_text = ""

@@ -32,13 +32,15 @@ def add_statuses(
         query = build_request_query(
             record.dag_id, record.run_id, record.task_id, record.map_index, record.iteration
         )
+        body = upgrade_row_body(detail.get("body") or "")
         if detail["task_instance"].get("try_number") == record.try_number:
             description = descriptions[task_key]
             link = f"[{_choose_link_text(description)}](<{root}/handoff/answer?{query}>)"
             paragraphs = [*_render_status(description, names), link]
+            body = description.circumstances.final_body or body
         else:
             paragraphs = [f"[Open the record of this request](<{root}/handoff/record?{query}>)"]
-        detail["body"] = "\n\n".join([*paragraphs, upgrade_row_body(detail.get("body") or "")]).rstrip()
+        detail["body"] = "\n\n".join([*paragraphs, body]).rstrip()
 
 
 def _render_status(description: Description, names: DisplayNames) -> list[str]:
@@ -47,7 +49,9 @@ def _render_status(description: Description, names: DisplayNames) -> list[str]:
         paragraphs = ["\n".join(f"- {_escape_line(str(item))}" for item in items)]
     else:
         paragraphs = [f"**{_escape_line(description.describe_status(names.format_name).text)}**"]
-    if sentence := description.describe_turned_away(names.format_name):
+    if sentence := description.describe_earlier_decision(names.format_name):
+        paragraphs.insert(0, f"**{_escape_line(sentence)}**")
+    if sentence := description.describe_uncounted_answers(names.format_name):
         paragraphs.append(f"**{_escape_line(sentence)}**")
     return [*paragraphs, *(f"**{_escape_line(line)}**" for line in describe_sums(description.sums, ENGLISH))]
 

@@ -29,7 +29,14 @@ from airflow_handoff.server.pages.request import stages
 from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.audit import recording
 from airflow_handoff.server.services.request import is_handled_by_handoff
-from airflow_handoff.server.services.tasks import past_events, recovery, superseding, timeouts, turned_away
+from airflow_handoff.server.services.tasks import (
+    earlier_attempts,
+    past_events,
+    recovery,
+    superseding,
+    timeouts,
+    turned_away,
+)
 from airflow_handoff.server.services.users import identity, respondents
 
 log = logging.getLogger(__name__)
@@ -58,6 +65,7 @@ _CALLS: dict[str, Callable[[RequestRecord], Any]] = {
     Call.LAST_OPENING: recovery.read_last_opening,
     Call.REASSIGNMENTS: recovery.read_reassignments,
     Call.THREADS: recovery.read_notification_threads,
+    Call.EARLIER_DECISIONS: earlier_attempts.describe_earlier_decisions,
     Call.TURNED_AWAY: turned_away.describe_turned_away,
     Call.REQUESTER: _describe_requester,
     Call.REQUESTER_CONTACTS: _list_requester_contacts,

@@ -91,14 +91,19 @@ def format_recent_time(timestamp: datetime, formats: Formats) -> str:
 
 
 def format_deadline(timestamp: datetime, formats: Formats, now: datetime | None = None) -> str:
-    """Describe a deadline briefly: ``in 5 hours``, ``tomorrow``, ``Friday`` or a date."""
+    """Describe a deadline briefly: ``in 5 hours``, or ``tomorrow``, ``Friday`` or a date, with the time."""
     now = now or datetime.now(timezone.utc)
-    day = timestamp.astimezone(formats.zone).date()
+    local = timestamp.astimezone(formats.zone)
+    day = local.date()
     days_left = (day - now.astimezone(formats.zone).date()).days
     if (timestamp - now).days < 1 or days_left < 1:
         return format_relative_time(timestamp, now)
+    locale = formats.locale or "en"
+    time_of_day = format_time(local.time(), "short", locale=locale)
+    if local.tzname() == "UTC":  # The reader's own time zone may be unknown.
+        time_of_day += " UTC"
     if days_left == 1:
-        return "tomorrow"
+        return f"tomorrow, {time_of_day}"
     if days_left < 7:
-        return format_date(day, "EEEE", locale="en")
-    return format_date(day, locale=formats.locale or "en")
+        return f"{format_date(day, 'EEEE', locale='en')}, {time_of_day}"
+    return f"{format_date(day, locale=locale)}, {time_of_day}"

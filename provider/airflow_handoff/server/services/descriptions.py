@@ -14,15 +14,19 @@ from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import attempts, audit_log, xcoms
 from airflow_handoff._store.audit_log import AnyLogEntry
 from airflow_handoff._store.records import RequestRow
+from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.presentation.description import Circumstances, Description, describe_request
+from airflow_handoff.hitl.presentation.result import remove_result_from_body, upgrade_row_body
 from airflow_handoff.hitl.presentation.status import Ending, Reply, list_replies
-from airflow_handoff.hitl.question import Question, Respondent, Vote
-from airflow_handoff.hitl.state import ShownTable
+from airflow_handoff.hitl.question import APPROVE, Question, Respondent, Vote
+from airflow_handoff.hitl.state import ShownResult, ShownTable
+from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.hitl.verdict import Approved, Counted, Rejected
 from airflow_handoff.server.services.audit.requests import RecordedRequest, TaskRequests, read_task_requests
 from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.tasks import turned_away
+from airflow_handoff.server.services.tasks.earlier_attempts import read_earlier_attempts
 
 _TIME = TypeAdapter(AwareDatetime)
 _VOTES = TypeAdapter(list[Vote])
@@ -74,7 +78,12 @@ def _read_open_circumstances(
     users: Sequence[Respondent] = ()
     if turned_away.has_unreleased_ticket(log_entries):
         users = [attempt.user for attempt in turned_away.read_turned_away(request)]
-    return Circumstances(_read_creation_time(request, recorded.current, replies), turned_away=tuple(users))
+    return Circumstances(
+        _read_creation_time(request, recorded.current, replies),
+        turned_away=tuple(users),
+        earlier=read_earlier_attempts(request, recorded),
+        deadline=request.deadline,
+    )
 
 
 def _read_closed_circumstances(
@@ -88,7 +97,24 @@ def _read_closed_circumstances(
             recorded_time = _TIME.validate_python(outcome.get("asked_at"))
         final_table = read_final_table(outcome)
     asked_at = _read_creation_time(request, recorded, ending.replies, recorded_time)
-    return Circumstances(asked_at, ending, final_table)
+    return Circumstances(asked_at, ending, final_table, _build_final_body(request, outcome, ending))
+
+
+def _build_final_body(request: StoredRequest, outcome: Outcome | None, ending: Ending) -> str | None:
+    """Return the body without its table if the deciding answer has changed a row."""
+    row = request.record.row
+    if row is None or ending.options != (APPROVE,) or row.params_input.keys().isdisjoint(PATCH_FIELDS):
+        return None
+    result = request.state.result if request.state else None
+    if result is None and outcome is not None:
+        with contextlib.suppress(ValidationError):
+            result = ShownResult.model_validate(outcome.get("result"))
+    if result is None or result.table is None:
+        return None
+    shown_values = {name: field["value"] for name, field in row.fields.items()}
+    if Patch.from_form_values(shown_values | row.params_input) == Patch.from_form_values(shown_values):
+        return None
+    return remove_result_from_body(upgrade_row_body(row.body or ""), result)
 
 
 def read_final_table(outcome: Outcome | None) -> ShownTable | None:

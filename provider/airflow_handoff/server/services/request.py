@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -19,6 +20,7 @@ from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.intake import ACCEPTING_PHASES, WOKEN_PHASES, TaskPhase
 from airflow_handoff.hitl.presentation.result import ENGLISH, render_full_body
 from airflow_handoff.hitl.question import COMMENT, Answer, FormField, Question, Respondent
+from airflow_handoff.hitl.recovery import Call
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import Refused
 from airflow_handoff.hitl.verdict import Approved, Counted, Decision, Rejected, apply_decision, evaluate_event
@@ -254,6 +256,16 @@ class StoredRequest:
             return 1
         earlier_calls = self._read_resume_argument("answered")
         return self.state.round + (len(earlier_calls) if isinstance(earlier_calls, list) else 0)
+
+    @property
+    def call(self) -> Call | None:
+        """The ``ask()`` call that is open, if the request belongs to one."""
+        asked = self._read_resume_argument("asked")
+        answered = self._read_resume_argument("answered")
+        # A subclass can store its own values under these names.
+        with contextlib.suppress(LookupError, TypeError, ValueError):
+            return Call.from_records(asked, answered)
+        return None
 
     def compute_resume_wait(self, now: datetime, resume_delay: timedelta) -> float:
         """Return the seconds to wait before checking again, or 0 if it is safe to answer.

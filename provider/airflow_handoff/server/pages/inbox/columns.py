@@ -21,7 +21,7 @@ class Columns(NamedTuple):
 
 def choose_columns(rows: Sequence[Mapping[str, Any]], view: str) -> Columns:
     """Return the columns for the rows of one page."""
-    has_remarks = any(row.get("warnings") or row.get("notes") or row.get("turned_away") for row in rows)
+    has_remarks = any(row.get("warnings") or row.get("notes") or row.get("uncounted") for row in rows)
     # In these views, the status is an outcome or has a link to withdraw the request.
     has_status = view in ("history", "asked") or has_remarks or len({row["status"] for row in rows}) > 1
     title_counts = Counter((row["subject"], row["task_key"].dag_id, row["task_key"].run_id) for row in rows)

@@ -299,7 +299,7 @@ def _hash_request_page(
             description.describe_status().text,
             sorted(description.list_user_names()),
             len(description.replies),
-            len(description.turned_away),
+            description.describe_uncounted_answers(),
             description.table is not None,
             description.ending and request.record.state,
         )
@@ -382,7 +382,8 @@ def _build_row(
     if state and state.undelivered and state.undelivered.nobody:
         warnings.append("No one was notified")
     return row | {
-        "turned_away": description.describe_turned_away(names.format_name),
+        "uncounted": description.describe_uncounted_answers(names.format_name),
+        "asked_again": description.describe_earlier_decision(names.format_name, formats.zone),
         "preview": previews.build_preview(request, formats),
         "deadline": request.deadline,
         "urgent": request.deadline is not None

@@ -47,7 +47,7 @@ _TIMES = TypeAdapter(list[AwareDatetime])
 #: Describes the old and new value of each form field.
 ChangeDescriber = Callable[[Mapping[str, Any]], Sequence[display.Change]]
 _WITHHELD_MESSAGE = (
-    "Showing only your own answers to earlier attempts. Others require permission to read audit logs."
+    "Other users' comments and changes in earlier attempts require permission to read audit logs."
 )
 
 
@@ -171,15 +171,17 @@ def build_answer_timeline(
         visible_match = _pop_match(visible_answers, log_entry)
         match = _pop_match(recorded_votes, log_entry) or visible_match
         is_own = user is not None and log_entry.owner == user.get_name()
-        if not (match or annotator.is_current_vote(log_entry) or is_auditor or is_own):
-            if user is not None:
-                withheld_message = _WITHHELD_MESSAGE
-            continue
         entry = convert_log_entry(log_entry)
-        changes = _describe_corrections(log_entry, (match, visible_match), describe_changes, formats)
+        if match or annotator.is_current_vote(log_entry) or is_auditor or is_own:
+            changes = _describe_corrections(log_entry, (match, visible_match), describe_changes, formats)
+            entry = replace(entry, changes=changes)
+        elif user is not None:  # The record shows them as much.
+            entry = replace(entry, comment=None, notes=())
+            withheld_message = _WITHHELD_MESSAGE
+        else:
+            continue
         notes = [*entry.notes, *annotator.list_notes(log_entry, match)]
-        is_void = annotator.is_void(log_entry, match)
-        entries.append(replace(entry, changes=changes, notes=notes, is_void=is_void))
+        entries.append(replace(entry, notes=notes, is_void=annotator.is_void(log_entry, match)))
     return _sort_by_time([*entries, *visible_answers]), withheld_message
 
 

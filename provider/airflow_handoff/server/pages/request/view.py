@@ -35,6 +35,7 @@ from airflow_handoff.server.pages.drafts.form_input import (
 from airflow_handoff.server.pages.drafts.table_draft import Draft
 from airflow_handoff.server.pages.html import build_page_query, render_markdown
 from airflow_handoff.server.pages.request import (
+    asked_again,
     attachments,
     content,
     details,
@@ -115,7 +116,11 @@ def build_page(
     page["attachments"] = list(attachments.iter_previews(request.record, files.attachments))
     if status.kind == "pending":
         page["checklist"] = description.list_checklist_items(names.format_name)
-        page["turned_away"] = description.describe_turned_away(names.format_name)
+        page["uncounted"] = description.describe_uncounted_answers(names.format_name)
+        page["asked_again"] = asked_again.build_notice(
+            request.record, description, outlook, names, formats, is_logged_in=logged_in_user is not None
+        )
+        page["at_deadline"] = _describe_deadline_effect(request, description)
         page["details"] = list(details.iter_details(request, names, formats))
         page |= _build_pending_content(request, user, allowed_options)
         page |= _build_input_content(page, user, formats, form_data, error)
@@ -331,7 +336,6 @@ def _build_pending_content(
         "defaults": [option for option in defaults or () if option in offered_options],
         "comment_box": choose_comment_box(question, state, row_fields),
         "comment_need": _describe_comment_rule(request),
-        "at_deadline": _describe_deadline_effect(request),
     }
 
 
@@ -351,12 +355,11 @@ def _describe_comment_rule(request: StoredRequest) -> str:
     return rule or "optional"
 
 
-def _describe_deadline_effect(request: StoredRequest) -> str:
-    state = request.state
+def _describe_deadline_effect(request: StoredRequest, description: Description) -> str:
     row = request.record.row
     deadline = request.deadline
-    if state is not None:
-        return deadlines.describe_timeout(state, deadline)
+    if request.state is not None:
+        return description.describe_timeout()
     if row and deadline is not None and deadline == request.record.times_out_at:
         return deadlines.describe_timeout_defaults(row.defaults)
     return ""

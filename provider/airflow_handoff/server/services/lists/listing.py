@@ -334,7 +334,11 @@ def _convert_description(description: Description) -> RequestDescription:
         checklist=requirements,
         lines=list(map(str, description.list_checklist_items())),
         turned_away=[user.name for user in description.turned_away],
-        notice=description.describe_turned_away() or None,
+        notice=description.describe_uncounted_answers() or None,
+        asked_again=description.describe_earlier_decision() or None,
+        due_at=description.circumstances.deadline,
+        at_deadline=description.describe_timeout() or None,
+        body=description.circumstances.final_body,
         sums=describe_sums(description.sums, ENGLISH),
     )
 
