@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from datetime import datetime, timedelta, timezone
+from unittest.mock import Mock
 
 import pytest
 from dev.receivers import run_web_server
@@ -87,3 +88,22 @@ def test_a_later_retry_keeps_the_idempotency_key(airflow, monkeypatch):
             wait(run, hours=1)
     ids = [json.loads(one["body"])["id"] for one in caught]
     assert (len(ids), len(set(ids)), len(airflow.slack.messages)) == (4, 1, 1)
+
+
+@pytest.mark.compat
+def test_only_deliveries_since_the_last_clear_let_a_timeout_approve(airflow, monkeypatch):
+    """The page says beforehand that the timeout fails, and afterwards why."""
+    run = Run(airflow, APPROVAL, notifiers=RequestMail(), defaults="Approve", remind_after=timedelta(hours=1))
+    url = f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=ask"
+    run.advance()
+    monkeypatch.setattr(RequestMail, "send", Mock(side_effect=ConnectionError))
+    airflow.clock.shift(timedelta(hours=1))
+    assert run.advance(kill_after=1)
+    assert "chosen automatically" in airflow.call("ada", "GET", url).text
+    run.clear()
+    run.advance()
+    assert "the task fails, because no user could be notified" in airflow.call("ada", "GET", url).text
+    for _ in range(2):
+        wait(run, days=1)
+    assert (run.state(), run.received) == ("failed", [])
+    assert "RequestMail failed: 4 recipients (ConnectionError)" in airflow.call("ada", "GET", url).text

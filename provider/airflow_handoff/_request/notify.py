@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from datetime import datetime
+from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from airflow.sdk.timezone import utcnow
@@ -20,12 +22,13 @@ from airflow_handoff.compat.suspension import (
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import transitions
 from airflow_handoff.hitl.annotations import Notifier
-from airflow_handoff.hitl.approvers import map_voters_to_delegators
 from airflow_handoff.hitl.question import Answer
 from airflow_handoff.hitl.state import (
     THREADS,
+    FailedDelivery,
     RequestState,
     TurnedAway,
+    Undelivered,
 )
 
 if TYPE_CHECKING:
@@ -194,62 +197,145 @@ class Notifications:
             notifiers = self.policy.callables.get(_NOTIFIER_FIELD_BY_EVENT[event], ())
         if not notifiers:
             return state
-        from airflow_handoff.notifications.base import HEARD, SLACK_MEMBERS, NotSent, RequestNotifier, reason
+        if event in _NOTIFIER_FIELD_BY_EVENT:  # The task ends or asks anew, so these are not retried.
+            list(self._call_notifiers(self._build_context(state, event, facts, self.note), notifiers))
+            return state
+        from airflow_handoff._request import deliveries
+
+        state = self.drop_outdated_failures(state)
+        now = utcnow()
+        messages = [
+            deliveries.describe_message(state, key, event, now, self.note)
+            for key in self._list_keys(notifiers)
+        ]
+        state_before = state
+        for message in messages:
+            # What one notifier delivers must not change the recipients of the next.
+            shown_state = transitions.record_messages(state_before, state.threads, state.slack_members)
+            state = self._deliver_message(state, shown_state, message, facts)
+        self._report_failures(state)
+        return state
+
+    def retry_deliveries(
+        self, state: RequestState, now: datetime, facts: Mapping[str, Any], *, is_reminder_due: bool
+    ) -> RequestState:
+        """Repeat the failed deliveries that are due.
+
+        :param facts: The details of a reminder or an escalation.
+        :param is_reminder_due: Whether a new reminder is about to replace those that have failed.
+        """
+        from airflow_handoff._request import deliveries
+
+        state = self.drop_outdated_failures(state)
+        groups = deliveries.group_due_failures(state, now)
+        for group in groups:
+            # One call of a custom notifier settles all its deliveries of an event.
+            retried = [failure for failure in group if failure in state.failed_deliveries]
+            if retried and not (is_reminder_due and retried[0].event == "reminded"):
+                state = self._deliver_message(state, state, retried[0], facts, retried)
+        if groups:
+            state = telemetry.record_event(state, "notified", len(groups))
+            self._report_failures(state)
+        return state
+
+    def drop_outdated_failures(self, state: RequestState) -> RequestState:
+        """Forget the failed deliveries that are of no use any more, or whose notifier was removed."""
+        undelivered = state.undelivered
+        if undelivered is None:
+            return state
+        if undelivered.version == 1:
+            return self._migrate_failures(state, undelivered)
+        from airflow_handoff._request import deliveries
+        from airflow_handoff.hitl.delivery.failures import record_failures
+
+        failures = deliveries.list_current_failures(state, undelivered, self._notifier_by_key, utcnow())
+        return record_failures(state, failures, self._notifier_by_key)
+
+    def _migrate_failures(self, state: RequestState, undelivered: Undelivered) -> RequestState:
+        from airflow_handoff._request import deliveries
+        from airflow_handoff.hitl.delivery.failures import record_failures
+
+        if state.try_number > 1:
+            state = transitions.assume_announced(state)
+        if undelivered.again_at is None:
+            return state
+        keys_by_event = {
+            "asked": self._list_keys(self.get_escalation_notifiers(range(state.level))),
+            "reminded": self._list_keys(self.get_reminder_notifiers()),
+        }
+        failures = list(deliveries.migrate_failures(state, undelivered, keys_by_event, utcnow()))
+        return record_failures(state, failures, self._notifier_by_key)
+
+    @cached_property
+    def _notifier_by_key(self) -> dict[str, Notifier]:
+        from airflow_handoff._request.notifier_keys import assign_keys
+
+        # A pending request keeps the steps that a deployment has removed.
+        steps = range(len(self.policy.step_notifiers) + 1)
+        return assign_keys(
+            (*self.notifiers, *self.get_reminder_notifiers(), *self.get_escalation_notifiers(steps))
+        )
+
+    def _list_keys(self, notifiers: Sequence[Notifier]) -> list[str]:
+        return [
+            key for notifier in notifiers for key, known in self._notifier_by_key.items() if known == notifier
+        ]
+
+    def _build_context(self, state: RequestState, event: str, facts: Mapping[str, Any], note: str) -> Any:
+        from airflow_handoff.notifications.base import HEARD, SLACK_MEMBERS
 
         self._expose_question(state)
-        eligible_users = map_voters_to_delegators(state, utcnow())
-        # The error for each recipient, or None after a delivery. The key "" stands for no particular user.
-        delivery_errors: dict[str, str | None] = {}
-        should_retry = False
-        threads = dict(state.threads)
-        members = set(state.slack_members)
-        context: Any = {
+        context = {
             **self.context,
-            HEARD: delivery_errors,
-            THREADS: threads,
-            SLACK_MEMBERS: members,
-            "handoff_note": self.note,
+            HEARD: {},
+            THREADS: dict(state.threads),
+            SLACK_MEMBERS: set(state.slack_members),
+            "handoff_note": note,
         }
         if event != "asked":
             context[EVENT] = {"event": event, **facts}
-        for notifier, error in self._call_notifiers(context, notifiers):
-            if isinstance(notifier, RequestNotifier) and isinstance(error, NotSent | None):
-                pass  # It has recorded its own deliveries.
-            elif error is None:
-                delivery_errors.update(dict.fromkeys(("", *(user.id for user in eligible_users)), None))
-            else:
-                cause = reason(error)
-                if not eligible_users:
-                    delivery_errors.setdefault("", cause)
-                delivery_errors.update(
-                    {
-                        user.id: f"{user.name} ({cause})"
-                        for user in eligible_users
-                        if user.id not in delivery_errors
-                    }
-                )
-            is_permanent = isinstance(error, NotSent) and error.permanent
-            should_retry |= error is not None and not is_permanent
-        if event in _NOTIFIER_FIELD_BY_EVENT:
-            return state
-        if event == "reminded" and None in delivery_errors.values():
-            state = transitions.record_reminder(state, utcnow())
-        state = transitions.record_messages(state, threads, members)
-        return self._record_deliveries(state, delivery_errors, should_retry=should_retry)
+        return context
 
-    def _record_deliveries(
-        self, state: RequestState, delivery_errors: Mapping[str, str | None], *, should_retry: bool
+    def _deliver_message(
+        self,
+        state: RequestState,
+        shown_state: RequestState,
+        message: FailedDelivery,
+        facts: Mapping[str, Any],
+        retried: Sequence[FailedDelivery] = (),
     ) -> RequestState:
-        """Record deliveries and schedule a retry for the failed ones.
+        """Call one notifier with *shown_state*, and record its deliveries in *state*."""
+        from airflow_handoff._request import deliveries
+        from airflow_handoff.hitl.delivery.failures import record_failures
+        from airflow_handoff.notifications._report import REPORT, DeliveryReport
+        from airflow_handoff.notifications.base import HEARD, SLACK_MEMBERS
+        from airflow_handoff.notifications.content import compute_deadline
 
-        :param should_retry: Whether a notifier raised. A failure such as a missing address is not retried.
-        """
-        state = transitions.record_deliveries(state, delivery_errors, utcnow(), retry=should_retry)
+        own_failures = [item for item in state.failed_deliveries if item.notifier == message.notifier]
+        failures = [item for item in state.failed_deliveries if item.notifier != message.notifier]
+        context = self._build_context(shown_state, message.event, facts, message.note)
+        report = DeliveryReport(
+            own_failures, {item.recipient: item for item in retried}, errors=context[HEARD]
+        )
+        context[REPORT] = report
+        ((notifier, error),) = self._call_notifiers(context, [self._notifier_by_key[message.notifier]])
+        now = utcnow()
+        deliveries.complete_report(report, shown_state, message.event, notifier, error, now)
+        reached = report.list_reached()
+        state = transitions.record_messages(state, context[THREADS], context[SLACK_MEMBERS])
+        state = transitions.record_notified(state, reached)
+        is_in_timeline = any(sent_at >= message.sent_at for sent_at in state.reminded_at)
+        if message.event == "reminded" and reached and not is_in_timeline:
+            state = transitions.record_reminder(state, now)
+        deadline = compute_deadline(state, self.context)
+        failures += deliveries.list_remaining_failures(report, message, error, now, deadline)
+        return record_failures(state, failures, self._notifier_by_key, lacks_addresses=report.lacks_addresses)
+
+    def _report_failures(self, state: RequestState) -> None:
         if state.undelivered is not None:
             self.log.error("%s", state.undelivered)
         if state.digest not in state.notified.values():
             metrics.increment_counter(telemetry.UNDELIVERED_METRIC, {"kind": state.kind})
-        return state
 
     def _call_notifiers(
         self, context: Context, notifiers: Iterable[Any], *, update: bool = False

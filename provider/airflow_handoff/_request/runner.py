@@ -55,7 +55,6 @@ from airflow_handoff.hitl.verdict import (
     Escalate,
     Rejected,
     Remind,
-    RetryNotifications,
     Revised,
     TimedOut,
     apply_decision,
@@ -317,14 +316,10 @@ class RequestRunner:
             state = transitions.record_routing(state, self.arguments.routing, dag_version_id)
         self.task._expose_question(state)  # Notifiers read the question from the task.
         notifying_started_at = utcnow()
-        usual_notifiers = (
-            self.notifications.get_question_notifiers(state) if notifiers is None else list(notifiers)
-        )
-        state, selected_notifiers = self.notifications.include_turned_away(state, usual_notifiers)
-        if selected_notifiers:
-            state = self.notifications.send(state, "asked", selected_notifiers)
-            state = telemetry.record_event(state, "notified", len(selected_notifiers))
-        self.notifications.update_messages(state)
+        has_defaults_in_row = not write and suspend.choose_row_defaults(state) is not None
+        state = self._announce_question(state, notifiers)
+        if has_defaults_in_row and state.undelivered:  # Airflow would apply them when the retry is due.
+            write = self._can_rewrite_row()
         if not self._has_fixed_deadline:
             state = transitions.extend_deadline(state, utcnow() - notifying_started_at)
         if transitions.is_opening_overdue(state, utcnow()):
@@ -343,6 +338,28 @@ class RequestRunner:
             reopened=write,
             resumed_by_server=resumed_by_server,
         )
+
+    def _announce_question(self, state: RequestState, notifiers: Iterable[Notifier] | None) -> RequestState:
+        if notifiers is None:
+            notifiers = self.notifications.get_question_notifiers(state)
+        if self._may_have_announced(state):
+            state = transitions.assume_announced(state)
+        state, selected_notifiers = self.notifications.include_turned_away(state, list(notifiers))
+        state = self.notifications.drop_outdated_failures(state)
+        if selected_notifiers:
+            state = self.notifications.send(state, "asked", selected_notifiers)
+            state = telemetry.record_event(state, "notified", len(selected_notifiers))
+        self.notifications.update_messages(state)
+        return state
+
+    def _may_have_announced(self, state: RequestState) -> bool:
+        """Return whether an earlier attempt has opened this request, if that matters for its timeout."""
+        if not (self._may_have_past_events and timeouts.find_timeout_action(state).approves):
+            return False
+        if (last := self._last_opening) is None:
+            cleared_try = plugin_calls.find_last_cleared_try(self.context["ti"], self.arguments.retries)
+            return state.try_number > cleared_try + 1 or bool(self.context.get("task_reschedule_count"))
+        return last["try_number"] is not None and not last["is_cleared"]
 
     def _fetch_delegations(self, variable_name: str) -> str | None:
         """Prefer the API server's source, because a secrets backend may have an outdated copy."""
@@ -404,15 +421,15 @@ class RequestRunner:
         self.log_progress(state)
         previous_rules = state.policy
         state = self.refresh_assignees(transitions.clear_progress(state))
+        state = timers.retry_deliveries(self.notifications, state, decision, now)
         notifiers: Sequence[Notifier] = ()
         match decision:
             case Escalate():
                 state = timers.escalate_request(self.notifications, state, decision)
             case Remind():
                 state = timers.send_reminder(self.notifications, state, decision, now)
-            case RetryNotifications() | events.AssigneesChanged():
-                if isinstance(decision, events.AssigneesChanged):
-                    self.notifications.note = decision.note
+            case events.AssigneesChanged():
+                self.notifications.note = decision.note
                 notifiers = self.notifications.get_escalation_notifiers(range(state.level))
         # The user who caused the lookup is waiting for the row to list them.
         write = isinstance(decision, events.RefreshAssignees) and state.policy != previous_rules
@@ -440,6 +457,7 @@ class RequestRunner:
         from airflow_handoff._request import recovery
 
         explanation = recovery.explain_overruled_users(self, state, unprocessed)
+        explanation = explanation or timeouts.explain_unannounced_timeout(state)
         if not explanation:
             return self._apply_timeout_action(state, event)
         if has_defaults_in_row:

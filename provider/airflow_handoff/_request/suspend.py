@@ -44,7 +44,7 @@ def write_row(
         subject=question.subject,
         body=render_row_body(state),
         options=question.options,
-        defaults=_choose_row_defaults(state),
+        defaults=choose_row_defaults(state),
         multiple=question.multiple,
         params=params,
         assigned_users=[approver.model_dump() for approver in users],
@@ -87,7 +87,7 @@ def _build_trigger(
         ti_id=context["ti"].id,
         options=list(state.question.options),
         params=dict(params),
-        defaults=list(_choose_row_defaults(state) or ()) or None,
+        defaults=list(choose_row_defaults(state) or ()) or None,
         multiple=state.question.multiple,
         timeout_datetime=state.wakes_at,
         resumed_by_server=resumed_by_server,
@@ -112,7 +112,7 @@ def render_row_body(state: RequestState) -> str | None:
     return "\n\n".join(filter(None, (body, f"**{escape_markdown(note)}**")))
 
 
-def _choose_row_defaults(state: RequestState) -> tuple[str, ...] | None:
+def choose_row_defaults(state: RequestState) -> tuple[str, ...] | None:
     """Return the defaults that Airflow itself may apply on timeout."""
     # With several timers, Airflow cannot distinguish the deadline from the others.
     has_only_deadline = state.policy is None and state.undelivered is None

@@ -1,4 +1,4 @@
-"""Announce the reminders and escalations of a request."""
+"""Announce the reminders and escalations of a request, and retry its failed deliveries."""
 
 from __future__ import annotations
 
@@ -12,8 +12,18 @@ from airflow_handoff._request.notify import Notifications
 from airflow_handoff.hitl.approvers import list_users_at_level
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.verdict import Escalate, Remind, apply_decision
+from airflow_handoff.hitl.verdict import Decision, Escalate, Remind, apply_decision
 from airflow_handoff.hitl.votes import compute_progress
+
+
+def retry_deliveries(
+    notifications: Notifications, state: RequestState, decision: Decision, now: datetime
+) -> RequestState:
+    """Repeat the failed deliveries that are due, before the task acts on *decision*."""
+    if state.undelivered is None:
+        return state
+    facts = _build_progress_facts(state, now)
+    return notifications.retry_deliveries(state, now, facts, is_reminder_due=isinstance(decision, Remind))
 
 
 def send_reminder(

@@ -40,6 +40,8 @@ REQUEST_STATE = Format("request state", 6)
 #: A field of a request's table. It has its own version, so that earlier releases can still run the request.
 #: They drop the field, and so never leave outdated sums behind.
 TABLE_SUMS = Format("sums of a table", 1)
+#: Another field of the state. Version 2 adds each failed delivery to the summary that earlier releases read.
+UNDELIVERED = Format("record of failed deliveries", 2)
 #: Version 2 adds the attempt ID to every entry, and the requester and the question to answers.
 #: The history searches the JSON text, so the spacing of ``json.dumps`` and the key order are part of it:
 #: ``question`` starts with ``subject``, and the text from there to ``responded_at`` is searched.

@@ -112,19 +112,58 @@ class TurnedAway(_FrozenModel):
     tried_at: datetime
 
 
-class Undelivered(_FrozenModel):
-    """Notifications that could not be delivered.
+class FailedDelivery(_FrozenModel):
+    """One message that one notifier could not deliver to one recipient.
 
-    :param reasons: The recipient and error for each failure.
-    :param nobody: Whether every delivery failed, so that no assignee knows about the request.
-    :param tries: The number of delivery attempts.
+    :param notifier: The notifier's key, from ``_request/notifier_keys.py``.
+    :param recipient: A user's ID or a shared address. Empty for all who get every event of the notifier.
+    :param name: What the request page calls the recipient.
+    :param is_approver: Whether the recipient gets the message only while they have a reason to answer.
+    :param digest: The digest of the question when the message was first sent, at *sent_at*.
+    :param stage: The :attr:`RequestState.stage` at that time.
+    :param note: The note of the reassignment that the message announces.
     :param again_at: The time of the next attempt, or ``None`` if there is none.
+    """
+
+    notifier: str
+    recipient: str
+    event: str
+    name: str = ""
+    is_approver: bool = False
+    digest: str
+    stage: tuple[int, ...]
+    sent_at: datetime
+    note: str = ""
+    cause: str = ""
+    tries: int = 0
+    again_at: datetime | None = None
+
+
+class Undelivered(_FrozenModel):
+    """Notifications that could not be delivered. Version 1 has only the four fields that summarize them.
+
+    :param reasons: Each error, with its recipients.
+    :param nobody: Whether every delivery failed, so that no assignee knows about the question.
+    :param tries: The highest number of delivery attempts.
+    :param again_at: The time of the next attempt, or ``None`` if there is none.
+    :param notifiers: The keys of all notifiers of the request, to recognize them after a deployment.
+    :param failed_notifiers: The names of those that have raised, even if their deliveries were dropped.
     """
 
     reasons: tuple[str, ...]
     nobody: bool = False
     tries: int = 1
     again_at: datetime | None = None
+    version: int = 1
+    failures: tuple[FailedDelivery, ...] = ()
+    notifiers: tuple[str, ...] = ()
+    failed_notifiers: tuple[str, ...] = ()
+
+    @model_validator(mode="before")
+    @classmethod
+    def _check_version(cls, value: Any) -> Any:
+        formats.UNDELIVERED.check_version(value)
+        return value
 
     def __str__(self) -> str:
         summary = "Some assignees could not be notified"
@@ -286,6 +325,7 @@ class RequestState(_FrozenModel):
     :param progress: The timestamp and message of each recent progress update.
     :param fatal: The JSON payload of a fatal callback that was escalated to a user.
     :param notified: Maps each notified user ID or address to the digest of the question that was sent.
+        An empty key stands for unknown recipients.
     :param undelivered: The notifications that could not be delivered.
     :param turned_away: The users who tried to answer, as of the last notifications. Only those read it.
     :param threads: Maps each address to the message that follow-ups reply to.
@@ -354,6 +394,16 @@ class RequestState(_FrozenModel):
         if self.table is None:
             return self.attachments
         return (*self.attachments, *self.table.files)
+
+    @property
+    def stage(self) -> tuple[int, ...]:
+        """The counters that tell the messages about one question apart. The first is the round."""
+        return (self.round, self.level, self.reminders, len(self.refused), len(self.earlier))
+
+    @property
+    def failed_deliveries(self) -> tuple[FailedDelivery, ...]:
+        """The messages that have not arrived."""
+        return self.undelivered.failures if self.undelivered else ()
 
     def to_kwargs(self) -> dict[str, Any]:
         """Return the resume kwargs: JSON values only, under the key ``handoff``."""

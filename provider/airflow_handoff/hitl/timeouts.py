@@ -25,6 +25,11 @@ class TimeoutAction(NamedTuple):
         """Whether it approves or chooses defaults, instead of rejecting, skipping or failing."""
         return bool(self.options) and self.options != (REJECT,)
 
+    @property
+    def approves(self) -> bool:
+        """Whether it chooses Approve."""
+        return APPROVE in self.options
+
 
 _ACTIONS = {
     "fail": TimeoutAction("failed"),
@@ -46,6 +51,24 @@ def decide_timeout_action(on_timeout: str | None, defaults: Sequence[str] | None
 def find_timeout_action(state: RequestState) -> TimeoutAction:
     """Return what the timeout of an open request does."""
     return decide_timeout_action(state.policy.on_timeout if state.policy else None, state.defaults)
+
+
+def would_approve_unannounced(state: RequestState) -> bool:
+    """Return whether the timeout must fail instead of approving, because errors kept everyone uninformed."""
+    has_raised = state.undelivered is not None and bool(state.undelivered.failed_notifiers)
+    has_response = state.votes or state.earlier or state.refused
+    return has_raised and not (state.notified or has_response) and find_timeout_action(state).approves
+
+
+def explain_unannounced_timeout(state: RequestState) -> str:
+    """Return why the timeout has not approved an unannounced request, or else an empty string."""
+    if state.undelivered is None or not would_approve_unannounced(state):
+        return ""
+    notifiers = ", ".join(state.undelivered.failed_notifiers)
+    return (
+        f"The request was not approved automatically, because no user could be notified. {notifiers} failed: "
+        f"{'; '.join(state.undelivered.reasons)}. Fix the notifier and clear the task to ask again."
+    )
 
 
 def is_woken_before_deadline(state: RequestState) -> bool:

@@ -9,12 +9,10 @@ from airflow_handoff.hitl.approvers import list_assignees_and_delegates, map_vot
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.policy import Excluded, Rules, unique_users
 from airflow_handoff.hitl.question import Question, Respondent, Vote
-from airflow_handoff.hitl.state import Delegation, InvalidAnswer, RequestState, TurnedAway, Undelivered
+from airflow_handoff.hitl.state import Delegation, InvalidAnswer, RequestState, TurnedAway
 from airflow_handoff.hitl.task_rules import build_task_rules
 from airflow_handoff.hitl.verdict import Counted, apply_decision, find_next_timer
 
-#: Retry delays for undelivered notifications.
-NOTIFY_RETRY_DELAYS = tuple(timedelta(minutes=minutes) for minutes in (1, 5, 30, 120, 480))
 #: How long a timeout waits for a delayed answer, whose client may be pausing between two tries.
 POSTPONE_TIMEOUT_BY = timedelta(seconds=15)
 
@@ -162,31 +160,14 @@ def _is_vote_excluded(vote: Vote, rules: Rules) -> bool:
     return any(rules.excludes(user) for user in (vote.respondent, vote.on_behalf_of) if user is not None)
 
 
-def record_deliveries(
-    state: RequestState, errors: Mapping[str, str | None], now: datetime, *, retry: bool
-) -> RequestState:
-    """Record deliveries.
+def record_notified(state: RequestState, recipients: Iterable[str]) -> RequestState:
+    """Record the user IDs and addresses that the current question has reached."""
+    return state.model_copy(update={"notified": state.notified | dict.fromkeys(recipients, state.digest)})
 
-    :param errors: The error for each recipient, or ``None`` if they were notified.
-    :param retry: Whether to schedule another attempt for the failed deliveries.
-    """
-    delivered = {
-        **state.notified,
-        **{recipient: state.digest for recipient, error in errors.items() if error is None},
-    }
-    none_delivered = state.digest not in delivered.values()
-    # An error without a recipient matters only if no recipient was notified.
-    reasons = [error for recipient, error in errors.items() if error and (recipient or none_delivered)]
-    if not reasons:
-        return state.model_copy(update={"notified": delivered, "undelivered": None})
-    tries = state.undelivered.tries if state.undelivered else 0
-    retry_at = None
-    if retry and tries < len(NOTIFY_RETRY_DELAYS):
-        retry_at = now + NOTIFY_RETRY_DELAYS[tries]
-    undelivered = Undelivered(
-        reasons=tuple(dict.fromkeys(reasons)), nobody=none_delivered, tries=tries + 1, again_at=retry_at
-    )
-    return state.model_copy(update={"notified": delivered, "undelivered": undelivered})
+
+def assume_announced(state: RequestState) -> RequestState:
+    """Record that an earlier attempt may have reached users, although it is unknown whom."""
+    return state.model_copy(update={"notified": {"": "", **state.notified}})
 
 
 def record_routing(

@@ -11,9 +11,11 @@ from airflow.sdk import BaseNotifier
 
 from airflow_handoff.compat.errors import AirflowNotFoundException
 from airflow_handoff.exceptions import HandoffError, describe_import_error
+from airflow_handoff.hitl.delivery.failures import SUBSCRIBERS
 from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import THREADS, RequestState
+from airflow_handoff.notifications._report import DeliveryReport, Recipient, get_report
 from airflow_handoff.notifications.builder import (
     Notification,
     build_notifications,
@@ -129,6 +131,14 @@ def reason(error: BaseException) -> str:
     return type(error).__name__
 
 
+def _get_recipient_key(notification: Notification) -> str:
+    return notification.person.id if notification.person else notification.address
+
+
+def _name_recipient(notification: Notification) -> str:
+    return notification.person.name if notification.person else "a shared address"
+
+
 class NotifierArguments(TypedDict, total=False):
     """The arguments of :class:`RequestNotifier`, for the ``**kwargs`` of a subclass."""
 
@@ -190,22 +200,24 @@ class RequestNotifier(BaseNotifier):
         :raises NotSent: If any delivery failed, after all were attempted.
         """
         notifications = self._build_notifications(context)
-        delivery_errors: dict[str, str | None] = context.get(HEARD, {})  # type: ignore[assignment]
+        state = get_request_state(context)
+        report = get_report(context)
         # The service's ID of the first message sent to each address.
         threads: dict[str, str] = context.get(THREADS, {})  # type: ignore[assignment]
         if not notifications:
             self.log.warning("No notification was sent because no assignee has an address.")
-            if find_recipients(context) or not get_request_state(context).notified:
-                delivery_errors.setdefault("", "no assignee has an address")
+            report.lacks_addresses = bool(find_recipients(context)) or not state.notified
+        due = [notification for notification in notifications if self._is_due(notification, state, report)]
+        for notification in due:
+            recipient = Recipient(_name_recipient(notification), self._is_for_approver(notification))
+            report.expect_delivery(_get_recipient_key(notification), recipient)
+        report.is_itemized = True
         failures: list[str] = []
-        permanent = True
         signed = [notification for notification in notifications if notification.signed]
         destinations = {*self.addresses.values(), *(notification.address for notification in signed)}
         reached = self.reached(destinations) if signed else {}
-        for notification in notifications:
-            if self._is_repeat(notification, get_request_state(context)):
-                continue
-            recipient_id = notification.person.id if notification.person else notification.address
+        for notification in due:
+            key = _get_recipient_key(notification)
             try:
                 if notification.signed:
                     self._check_address_is_personal(notification, signed, reached)
@@ -213,22 +225,22 @@ class RequestNotifier(BaseNotifier):
                 if thread_id := self.send(in_thread, self._render_subject(notification, context), context):
                     threads[notification.address] = thread_id
             except Exception as error:
-                failure = self._log_failure(notification, error)
-                failures.append(failure)
-                permanent = permanent and isinstance(error, NotSent) and error.permanent
-                delivery_errors.setdefault(recipient_id, failure)
+                failures.append(self._log_failure(notification, error))
+                report.errors[key] = reason(error)
+                if isinstance(error, NotSent) and error.permanent:
+                    report.permanent.add(key)
             else:
-                delivery_errors[notification.address] = None
-                delivery_errors[recipient_id] = None
+                report.errors.setdefault(notification.address, None)
+                report.errors[key] = None
         if failures:
             raise NotSent(
-                f"{len(failures)} of {len(notifications)} could not be notified: {', '.join(failures)}.",
-                permanent=permanent,
+                f"{len(failures)} of {len(due)} could not be notified: {', '.join(failures)}.",
+                permanent=len(report.permanent) == len(failures),
             )
 
     def _log_failure(self, notification: Notification, error: Exception) -> str:
         """Log a failed delivery, and return its recipient and the reason."""
-        name = notification.person.name if notification.person else "a shared address"
+        name = _name_recipient(notification)
         cause = reason(error)
         trace = None if isinstance(error, EXPLAINED) else error
         self.log.warning("%s could not be notified: %s", name, cause, exc_info=trace)
@@ -237,11 +249,22 @@ class RequestNotifier(BaseNotifier):
     def update(self, context: Context) -> None:
         """Update the messages that were already sent. Called only if ``updates_messages`` is set."""
 
-    def _is_repeat(self, notification: Notification, state: RequestState) -> bool:
-        """Return whether a retry would repeat the question to a recipient of every event."""
-        gets_every_event = notification.person is None or self.people is not None
-        is_retry = state.undelivered is not None and notification.event == "asked"
-        return gets_every_event and is_retry and state.notified.get(notification.address) == state.digest
+    def _is_for_approver(self, notification: Notification) -> bool:
+        return notification.person is not None and self.people is None
+
+    def _is_due(self, notification: Notification, state: RequestState, report: DeliveryReport) -> bool:
+        """Return whether to send a notification. A retry sends only those that have not arrived."""
+        key = _get_recipient_key(notification)
+        if not report.retried or key in report.retried:
+            return True
+        if self._is_for_approver(notification):
+            return False
+        if SUBSCRIBERS in report.retried:
+            return True
+        # A deployment may have corrected the address that failed.
+        has_failed = any(failure.recipient == key for failure in report.earlier_failures)
+        is_for_subscriber = not all(failure.is_approver for failure in report.retried.values())
+        return is_for_subscriber and not has_failed and state.notified.get(key) != state.digest
 
     def _render_subject(self, notification: Notification, context: Context) -> str:
         subject = self._render_for_recipient(self.subject, notification, context).strip()

@@ -14,6 +14,7 @@ from pydantic_core import to_jsonable_python
 from airflow_handoff._airflow import plugin_calls
 from airflow_handoff.compat import comms, secrets, settings
 from airflow_handoff.exceptions import HandoffError
+from airflow_handoff.hitl import transitions
 from airflow_handoff.hitl.approvers import (
     Eligible,
     Ineligible,
@@ -30,6 +31,8 @@ from airflow_handoff.hitl.presentation.description import Circumstances, describ
 from airflow_handoff.hitl.question import APPROVE, REJECT, Question, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.notifications import content, undone
+from airflow_handoff.notifications._recipients import add_overruled_approvers, select_recipients
+from airflow_handoff.notifications._report import get_report
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -240,36 +243,18 @@ def find_recipients(context: Context, now: datetime | None = None) -> dict[Respo
     """
     state = get_request_state(context)
     event = get_event(context)["event"]
-    eligible_users = map_voters_to_delegators(state, now or datetime.now(timezone.utc))
+    now = now or datetime.now(timezone.utc)
     if event in CLOSING_EVENTS:
-        return _find_outcome_recipients(context, state, eligible_users)
-    without_vote = [
-        user for user, delegator in eligible_users.items() if state.find_vote(delegator or user) is None
-    ]
-    # A voter may have tried to change their vote.
-    turned_away = [entry.user for entry in state.turned_away]
-    asked_users = [user for user in eligible_users if user in without_vote or user.is_one_of(turned_away)]
-    not_notified = [
-        user
-        for user in _add_overruled_approvers(state, asked_users)
-        if state.notified.get(user.id) != state.digest
-    ]
-    if event == "reminded" or (event == "escalated" and not not_notified):
-        return dict.fromkeys(without_vote, "")
-    return dict.fromkeys(not_notified, "")
+        return _find_outcome_recipients(context, state, map_voters_to_delegators(state, now))
+    return dict.fromkeys(select_recipients(state, event, get_report(context), now), "")
 
 
 def _find_outcome_recipients(
     context: Context, state: RequestState, eligible_users: Iterable[Respondent]
 ) -> dict[Respondent, str]:
     notified = [user for user in list_assignees_and_delegates(state) if user.id in state.notified]
-    approvers = _add_overruled_approvers(state, notified or list(eligible_users))
+    approvers = add_overruled_approvers(state, notified or list(eligible_users))
     return {**_find_requester(context), **dict.fromkeys(approvers, "")}
-
-
-def _add_overruled_approvers(state: RequestState, users: Sequence[Respondent]) -> list[Respondent]:
-    """Add the authors of corrections that another approver has undone."""
-    return [*users, *(user for user in undone.list_authors(state) if not user.is_one_of(users))]
 
 
 def _find_requester(context: Context) -> dict[Respondent, str]:
@@ -403,7 +388,8 @@ class _NotificationBuilder:
         self._body = content.render_body(state, is_open=self.is_open)
         self._body_text = markdown.render_text(self._body, limit=None)
         self._deadline = content.compute_deadline(state, context)
-        self._at_deadline = deadlines.describe_timeout(state, self._deadline)
+        # If this message is read, the request has been announced.
+        self._at_deadline = deadlines.describe_timeout(transitions.assume_announced(state), self._deadline)
         self._logical_date = content.format_logical_date(self._dag_run)
         self._form = content.render_form_values(state, self._event)
         circumstances = Circumstances(turned_away=tuple(entry.user for entry in state.turned_away))

@@ -13,6 +13,7 @@ from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.signature import SIGNATURE, TIMESTAMP, sign
 from airflow_handoff.hitl.state import THREADS
 from airflow_handoff.notifications import http
+from airflow_handoff.notifications._report import get_report
 from airflow_handoff.notifications.base import NotifierArguments, RequestNotifier
 from airflow_handoff.notifications.builder import (
     CLOSING_EVENTS,
@@ -85,8 +86,9 @@ class RequestWebhook(RequestNotifier):
         """Return an ID that stays the same when a later process retries the message."""
         threads: dict[str, str] = context.get(THREADS, {})  # type: ignore[assignment]
         state = get_request_state(context)
-        stage = (state.round, state.level, state.reminders, len(state.refused), len(state.earlier))
-        # A failed reminder or escalation is retried as "asked", so only closing events are distinguished.
+        retried = get_report(context).retried.values()
+        stage = next((failure.stage for failure in retried), state.stage)
+        # The stage already tells the messages of an open request apart.
         event = notification.event if notification.event in CLOSING_EVENTS else ""
         name = (state.ti_id, state.digest, stage, event, self.webhook_conn_id, notification.address)
         return str(uuid5(UUID(threads.setdefault(_NAMESPACE, str(uuid4()))), repr(name)))

@@ -7,6 +7,7 @@ from datetime import datetime
 
 from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.timeouts import would_approve_unannounced
 from airflow_handoff.hitl.validation import Accepted, validate_defaults
 
 _ACTIONS = {
@@ -26,6 +27,8 @@ def describe_timeout(state: RequestState, deadline: datetime | None) -> str:
         return ""
     if deadline != state.deadline:
         return _format_sentence("the Dag run fails")
+    if would_approve_unannounced(state):
+        return _format_sentence("the task fails, because no user could be notified")
     if state.policy is not None and state.policy.on_timeout in _ACTIONS:
         return _format_sentence(_ACTIONS[state.policy.on_timeout])
     if isinstance(validate_defaults(state), Accepted):

@@ -207,11 +207,11 @@ def end_delegation(
 
 
 def notify_assignees(state: RequestState, ti_id: str, note: str) -> bool:
-    """Resume the task to notify new assignees, if it has sent notifications before. Return whether it was.
+    """Resume the task to notify new assignees, if it has called notifiers before. Return whether it was.
 
     Notifiers are Dag code, so they must run in the task.
     """
-    if not state.notified:
+    if not (state.notified or state.undelivered):
         return False
     event = {"error": "The assignees have changed.", "error_type": "timeout", NOTIFY_KEY: True, "note": note}
     return resume_without_answer(ti_id, event)

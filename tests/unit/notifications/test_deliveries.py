@@ -1,0 +1,209 @@
+"""Retries of failed deliveries, and the timeout of a request of which no user has heard."""
+
+# ruff: noqa: D103 - the test names state the expected behavior
+from __future__ import annotations
+
+import pytest
+
+pytest.importorskip("airflow.sdk", reason="needs Airflow")
+
+from dev.harness import TIMEOUT, WHEN
+from tests.unit.notifications.outages import MINUTE, Courier, Service, simulate_request
+
+from airflow_handoff._schema.keys import Call
+from airflow_handoff.compat.suspension import TimeLimitExceeded
+from airflow_handoff.hitl.policy import EscalationStep, Group
+from airflow_handoff.hitl.presentation.deadlines import describe_timeout
+
+FOREVER = 10_000
+AUTO_APPROVE = {"on_timeout": "auto_approve"}
+
+
+@pytest.fixture
+def approval():
+    with simulate_request() as request:
+        yield request
+
+
+def down_until(end, start=0):
+    return Service(lambda minute, address: start <= minute < end)
+
+
+def test_another_notifier_does_not_hide_a_failure(approval):
+    mail, log = down_until(1), Service()
+    approval.start(notifiers=[Courier(mail), log.post])
+    assert approval.state.undelivered.reasons == ("ada (ConnectionError)",)
+    approval.wait_until(FOREVER)
+    assert (mail.messages, log.messages) == ([(1, "ada", "asked")], [(0, "hook", "asked")])
+    assert approval.state.undelivered is None
+
+
+def test_a_failed_reminder_arrives_and_is_recorded_once(approval):
+    mail = down_until(61, start=60)
+    approval.start(notifiers=[Courier(mail), Courier(down_until(65, start=60))], remind_after=60 * MINUTE)
+    approval.wait_until(FOREVER)
+    assert mail.messages == [(0, "ada", "asked"), (61, "ada", "reminded")]
+    assert approval.state.reminded_at == (WHEN + 61 * MINUTE,)
+
+
+def test_a_bounce_repeats_no_other_message(approval):
+    mail, chat = Service(lambda minute, address: address == "gone"), Service()
+    approval.start(notifiers=[Courier(mail, shared=["gone", "list"]), chat.post])
+    approval.wait_until(FOREVER)
+    assert [message.address for message in mail.messages + chat.messages] == ["list", "ada", "hook"]
+    assert (approval.state.undelivered.tries, approval.state.undelivered.again_at) == (6, None)
+
+
+def test_a_notifier_that_fails_before_sending_is_retried_for_everyone(approval):
+    mail = Service()
+    approval.start(notifiers=[Courier(mail, shared="{{ typo }}"), Service().post])
+    approval.deploy(notifiers=[Courier(mail, shared="list"), Service().post])
+    approval.wait_until(FOREVER)
+    assert mail.messages == [(1, "list", "asked"), (1, "ada", "asked")]
+
+
+def test_a_slow_notifier_continues_with_the_remaining_recipients(approval):
+    def stop_after_ten(minute, address):
+        if sum(message.minute == minute for message in mail.messages) == 10:
+            raise TimeLimitExceeded
+
+    mail = Service(stop_after_ten)
+    users = [f"user{number}" for number in range(78)]
+    approval.start(notifiers=Courier(mail), assigned_users=users)
+    assert approval.state.undelivered.reasons == ("68 recipients (TimeLimitExceeded)",)
+    approval.wait_until(FOREVER)
+    assert [message.address for message in mail.messages] == users
+
+
+def test_a_function_around_a_notifier_is_retried_by_recipient(approval):
+    mail = Service(lambda minute, address: address == "bob" and minute < 3)
+
+    def notify(context):
+        Courier(mail)(context)
+
+    approval.start(notifiers=notify, assigned_users=["ada", "bob"])
+    approval.wait_until(FOREVER)
+    assert mail.messages == [(0, "ada", "asked"), (6, "bob", "asked")]
+
+
+@pytest.mark.parametrize(
+    ("remaining", "expected"), [(["b"], []), (["b", "a"], ["a", "ada"]), (["b", "c"], ["c", "ada"])]
+)
+def test_a_deployment_can_remove_move_or_correct_a_notifier(approval, remaining, expected):
+    approval.start(notifiers=[Courier(down_until(FOREVER), shared="a"), Courier(Service(), shared="b")])
+    mail = Service()
+    approval.deploy(notifiers=[Courier(mail, shared=address) for address in remaining])
+    approval.wait_until(FOREVER)
+    assert [message.address for message in mail.messages] == expected
+    assert approval.state.undelivered is None
+
+
+def test_a_correction_replaces_the_failed_question(approval):
+    mail = down_until(2)
+    approval.start(
+        notifiers=Courier(mail), assigned_users=["ada", "bob"], required_approvals=2, params={"n": 1}
+    )
+    approval.wait_until(3)
+    approval.approve("ada", n=2)
+    approval.wait_until(FOREVER)
+    assert mail.messages == [(3, "bob", "asked")]
+
+
+def test_a_replaced_assignee_is_not_retried(approval):
+    mail = down_until(2)
+    approval.start(
+        notifiers=Courier(mail), escalation=[EscalationStep(after=3 * MINUTE, users=["dan"], exclusive=True)]
+    )
+    approval.wait_until(FOREVER)
+    assert mail.messages == [(3, "dan", "escalated")]
+
+
+def test_a_bounce_does_not_keep_an_escalation_from_the_others(approval):
+    mail = Service(lambda minute, address: address == "ada")
+    approval.start(
+        notifiers=Courier(mail), assigned_users=["ada", "bob"], escalation=[EscalationStep(after=3 * MINUTE)]
+    )
+    approval.wait_until(4)
+    assert mail.messages == [(0, "bob", "asked"), (3, "bob", "escalated")]
+
+
+def test_a_complete_group_is_not_reminded(approval):
+    mail = Service()
+    groups = [Group("finance", ["ada", "bob"]), Group("treasury", ["dan"])]
+    approval.start(reminder_notifiers=Courier(mail), assigned_users=None, groups=groups, remind_after=MINUTE)
+    approval.approve("ada")
+    approval.wait_until(2)
+    assert mail.messages == [(1, "dan", "reminded")]
+
+
+@pytest.mark.parametrize(
+    ("reminders", "told", "event"), [(0, ["bob", "list"], "asked"), (1, ["ada", "bob", "list"], "reminded")]
+)
+def test_a_request_of_0_8_0_keeps_its_retries(approval, reminders, told, event):
+    mail = down_until(3)
+    approval.start(notifiers=Courier(mail, shared="list"), assigned_users=["ada", "bob"])
+    untold = {
+        "reasons": ["ada (ConnectionError)"],
+        "nobody": False,
+        "tries": 2,
+        "again_at": "2026-03-01T12:01:00Z",
+    }
+    approval.clock.shift(MINUTE)
+    approval.resume(
+        TIMEOUT, untold=untold, told=dict.fromkeys(told, approval.state.digest), reminders=reminders
+    )
+    approval.wait_until(FOREVER)
+    assert mail.messages == [(31, "ada", event)]
+
+
+def test_the_timer_of_a_later_retry_does_not_apply_the_defaults(approval):
+    approval.start(notifiers=down_until(FOREVER, start=1).post, defaults="Approve")
+    supervisor = approval.driver.supervisor
+    supervisor.xcoms["pay", -1, Call.DELAYED_ANSWERS] = {"is_in_row": False}
+    approval.wait_until(1)
+    approval.resume(TIMEOUT | {"tell": True})
+    assert [row.defaults for row in supervisor.list_messages("CreateHITLDetailPayload")] == [
+        ["Approve"],
+        None,
+    ]
+
+
+@pytest.mark.parametrize(("timeout", "outage", "arrival"), [(120, 40, 78), (120, 80, 99), (2.5, 1.5, 2)])
+def test_a_retry_comes_before_the_deadline(approval, timeout, outage, arrival):
+    mail = down_until(outage)
+    approval.start(notifiers=Courier(mail), response_timeout=timeout * MINUTE, **AUTO_APPROVE)
+    approval.wait_until(FOREVER)
+    assert (mail.messages, approval.outcome.state) == ([(arrival, "ada", "asked")], "success")
+    assert "approved automatically" in mail.letters[0].at_deadline
+
+
+@pytest.mark.parametrize("action", [AUTO_APPROVE, {"defaults": "Approve"}])
+@pytest.mark.parametrize("is_removed", [False, True])
+@pytest.mark.compat
+def test_an_unannounced_request_does_not_approve_itself(approval, action, is_removed):
+    approval.start(notifiers=Courier(down_until(FOREVER)), response_timeout=3 * MINUTE, **action)
+    if is_removed:
+        approval.deploy(response_timeout=3 * MINUTE, **action)
+    assert "the task fails" in describe_timeout(approval.state, approval.state.deadline)
+    approval.wait_until(FOREVER)
+    assert approval.outcome.state == "failed"
+    assert "Courier failed: ada (ConnectionError)" in str(approval.outcome.error)
+
+
+@pytest.mark.parametrize("cause", ["custom notifier", "reminder", "vote", "retry", "no address", "rejects"])
+def test_other_timeouts_apply_although_the_question_was_not_delivered(approval, cause):
+    broken = Courier(down_until(FOREVER))
+    arguments = {"notifiers": broken, "response_timeout": 3 * MINUTE, "retries": 1, **AUTO_APPROVE}
+    arguments |= {
+        "custom notifier": {"notifiers": [broken, Service().post]},
+        "reminder": {"reminder_notifiers": Courier(Service()), "remind_after": MINUTE},
+        "vote": {"assigned_users": ["ada", "bob"], "required_approvals": 2},
+        "no address": {"assigned_users": None},
+        "rejects": {"on_timeout": "reject"},
+    }.get(cause, {})
+    approval.driver.try_number = 2 if cause == "retry" else 1
+    approval.start(**arguments)
+    if cause == "vote":
+        approval.approve("ada")
+    approval.wait_until(FOREVER)
+    assert approval.outcome.state == "success"
