@@ -70,3 +70,5 @@ ITEMS = Format("items XCom", 1)
 FILE = Format("file XCom", 2)
 #: In serialized Dags and in the state of a request. ``hitl/guards/stored_rules.py`` reads tasks without one.
 TASK_RULES = Format("record of a task's rules", 1)
+#: A field of that record. It has its own version, so that earlier releases ignore it and can run the Dag.
+EXPANDED_KEYS = Format("keys of expanded dictionaries", 1)
