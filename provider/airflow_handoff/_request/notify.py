@@ -50,6 +50,7 @@ class Notifications:
     """Sends the notifications of one request.
 
     :param expose_question: Makes a question visible to notifiers, as attributes of the task.
+    :param describe_earlier_attempts: Returns the context keys about the attempts before a retry or a clear.
     """
 
     def __init__(
@@ -58,12 +59,14 @@ class Notifications:
         context: Context,
         log: Any,
         expose_question: Callable[[RequestState], object],
+        describe_earlier_attempts: Callable[[RequestState], Mapping[str, object]],
     ) -> None:
         self.notifiers = request_args.notifiers
         self.policy = request_args.effective_policy
         self.context = context
         self.log = log
         self._expose_question = expose_question
+        self._describe_earlier_attempts = describe_earlier_attempts
         #: The note of the reassignment that resumed the task, if any.
         self.note = ""
         self._earlier_threads: dict[str, str] = {}
@@ -79,7 +82,8 @@ class Notifications:
         level_notifiers = self.get_escalation_notifiers(range(state.level))
         # A policy's timers start again with each round.
         was_open = state.asked_at if state.policy else state.first_asked_at
-        if not (was_open and level_notifiers):
+        may_continue = state.policy is not None and state.try_number > 1 and state.round == 1
+        if not ((was_open or may_continue) and level_notifiers):
             return state, notifiers
         turned_away = tuple(
             map(TurnedAway.model_validate, plugin_calls.fetch_turned_away(self.context["ti"]))
@@ -102,6 +106,8 @@ class Notifications:
         if threads and editors:
             self._expose_question(state)
             context: Any = {**self.context, THREADS: threads, EVENT: {"event": "asked", **event}}
+            if not event:
+                context.update(self._describe_earlier_attempts(state))
             list(self._call_notifiers(context, editors.values(), update=True))
 
     def announce_outcome(
@@ -292,6 +298,8 @@ class Notifications:
             SLACK_MEMBERS: set(state.slack_members),
             "handoff_note": note,
         }
+        if event not in _NOTIFIER_FIELD_BY_EVENT:
+            context.update(self._describe_earlier_attempts(state))
         if event != "asked":
             context[EVENT] = {"event": event, **facts}
         return context

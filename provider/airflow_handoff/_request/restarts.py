@@ -4,9 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from airflow_handoff._airflow import plugin_calls
 from airflow_handoff._airflow.plugin_calls import LastOpening
-from airflow_handoff._request import opening, suspend
+from airflow_handoff._request import opening, recovery, suspend
 from airflow_handoff.hitl.past_events import PastEvent
+from airflow_handoff.hitl.presentation.earlier_attempts import (
+    EARLIER_ATTEMPTS,
+    EarlierAttempts,
+    EarlierDecision,
+    select_earlier_decision,
+)
+from airflow_handoff.hitl.recovery import list_lost_objections
 from airflow_handoff.hitl.state import RequestState
 
 
@@ -30,3 +38,13 @@ def cancels_open_request(last: LastOpening | None, state: RequestState, events: 
     question = state.question
     body = suspend.render_row_body(state)
     return last["shown"] != {"subject": question.subject, "body": body, "options": list(question.options)}
+
+
+def describe_earlier_attempts(runner: recovery.Runner, state: RequestState) -> dict[str, EarlierAttempts]:
+    """Return the context from which messages say what earlier attempts leave standing."""
+    ti = runner.context["ti"]
+    decisions = [EarlierDecision.parse(record) for record in plugin_calls.fetch_earlier_decisions(ti)]
+    decision = select_earlier_decision(decisions, state.question.subject)
+    events = runner.past_events or recovery.fetch_past_events(runner)
+    objections = list_lost_objections(events, state, runner.call, ti.try_number)
+    return {EARLIER_ATTEMPTS: EarlierAttempts(decision, objections)}

@@ -148,11 +148,13 @@ class RequestRunner:
         self.context = context
         self.resumed_state = resumed
         self.extra_kwargs = dict(extra_kwargs)
-        self.notifications = Notifications(request_args, context, self.log, task._expose_question)
+        self.notifications = Notifications(
+            request_args, context, self.log, task._expose_question, self._describe_earlier_attempts
+        )
         self._has_fixed_deadline = arguments.parse_due_date(request_args.response_timeout) is not None
         #: The ``HeldResult`` of ``@task.approval``. Its class is in a higher layer, which narrows the type.
         self.held_result: object = None
-        #: The ``ask()`` call whose request was resumed.
+        #: The ``ask()`` call whose request is open.
         self.call: Call | None = None
         self._question_arguments = request_args
 
@@ -258,6 +260,13 @@ class RequestRunner:
     def _began_before(self) -> bool:
         """Whether the task was retried or rescheduled, and so may have an earlier request."""
         return self.context["ti"].try_number > 1 or bool(self.context.get("task_reschedule_count"))
+
+    def _describe_earlier_attempts(self, state: RequestState) -> Mapping[str, object]:
+        if self.context["ti"].try_number <= 1 or state.callback is not None:
+            return {}
+        from airflow_handoff._request import restarts
+
+        return restarts.describe_earlier_attempts(self, state)
 
     def _fetch_reassignments(self) -> tuple[Delegation, ...]:
         """Return the reassignments made on this task's earlier requests."""

@@ -8,6 +8,8 @@ from typing import Literal, NamedTuple
 from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.state import RequestState
 
+TimeoutObstacle = Literal["objection", "unannounced"]
+
 
 class TimeoutAction(NamedTuple):
     """What happens at the deadline: the task gets a state, or options are chosen.
@@ -51,6 +53,16 @@ def decide_timeout_action(on_timeout: str | None, defaults: Sequence[str] | None
 def find_timeout_action(state: RequestState) -> TimeoutAction:
     """Return what the timeout of an open request does."""
     return decide_timeout_action(state.policy.on_timeout if state.policy else None, state.defaults)
+
+
+def find_timeout_obstacle(state: RequestState, *, has_objection: bool) -> TimeoutObstacle | None:
+    """Return why the timeout would fail the task instead of taking its action.
+
+    :param has_objection: Whether a user's answer was not saved, or was an objection that a retry has lost.
+    """
+    if has_objection and find_timeout_action(state).continues:
+        return "objection"
+    return "unannounced" if would_approve_unannounced(state) else None
 
 
 def would_approve_unannounced(state: RequestState) -> bool:

@@ -6,7 +6,7 @@ import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta, timezone
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 from urllib.parse import urlencode
 
 from pydantic_core import to_jsonable_python
@@ -25,9 +25,10 @@ from airflow_handoff.hitl.approvers import (
 from airflow_handoff.hitl.delivery import links
 from airflow_handoff.hitl.delivery.token import LinkClaim, LinkKeys
 from airflow_handoff.hitl.fields import CANONICAL, rendering
-from airflow_handoff.hitl.presentation import deadlines, markdown, result, text
+from airflow_handoff.hitl.presentation import markdown, result, text
 from airflow_handoff.hitl.presentation.checklist import YOU
 from airflow_handoff.hitl.presentation.description import Circumstances, describe_request
+from airflow_handoff.hitl.presentation.earlier_attempts import EARLIER_ATTEMPTS, EarlierAttempts
 from airflow_handoff.hitl.question import APPROVE, REJECT, Question, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.notifications import content, undone
@@ -388,12 +389,18 @@ class _NotificationBuilder:
         self._body = content.render_body(state, is_open=self.is_open)
         self._body_text = markdown.render_text(self._body, limit=None)
         self._deadline = content.compute_deadline(state, context)
-        # If this message is read, the request has been announced.
-        self._at_deadline = deadlines.describe_timeout(transitions.assume_announced(state), self._deadline)
         self._logical_date = content.format_logical_date(self._dag_run)
         self._form = content.render_form_values(state, self._event)
-        circumstances = Circumstances(turned_away=tuple(entry.user for entry in state.turned_away))
-        self._description = describe_request(state.question, state, circumstances, now)
+        circumstances = Circumstances(
+            turned_away=tuple(entry.user for entry in state.turned_away),
+            earlier=cast("EarlierAttempts", context.get(EARLIER_ATTEMPTS, EarlierAttempts())),
+            deadline=self._deadline,
+        )
+        # If this message is read, the request has been announced.
+        self._description = describe_request(
+            state.question, transitions.assume_announced(state), circumstances, now
+        )
+        self._at_deadline = self._description.describe_timeout()
         self._note = context.get("handoff_note")
 
     def build(self, person: Respondent | None, address: str, keys: LinkKeys | None) -> Notification:
@@ -513,6 +520,9 @@ class _NotificationBuilder:
             )
         if person is not None and not self.is_open:
             news = (*news, *content.describe_final_changes(state, self._event))
+        if self.is_open and (sentence := self._description.summarize_earlier_decision()):
+            mark = mark or "Asked again"
+            news = (sentence, *news)
         if delegator is not None and self._note:
             news = (*news, f"Note: {self._note}")
         if isinstance(status, Ineligible):

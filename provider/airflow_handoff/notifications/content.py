@@ -178,7 +178,7 @@ def _describe_progress(description: Description, format_name: NameFormatter) -> 
         elif checklist.required > 1:
             lines.append(f"This request needs {checklist.required} approvals.")
         lines.append(f"{description.describe_status(format_name).text.removesuffix('.')}.")
-    if sentence := description.describe_turned_away(format_name):
+    if sentence := description.describe_uncounted_answers(format_name):
         lines.append(sentence)
     return tuple(lines)
 

@@ -7,33 +7,34 @@ from datetime import datetime
 
 from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.timeouts import would_approve_unannounced
+from airflow_handoff.hitl.timeouts import find_timeout_action, find_timeout_obstacle
 from airflow_handoff.hitl.validation import Accepted, validate_defaults
 
-_ACTIONS = {
-    "fail": "the task fails",
-    "skip": "the task is skipped",
-    "reject": "the request is rejected",
-    "auto_approve": "the request is approved automatically",
+_EFFECT_BY_OBSTACLE = {
+    "objection": "the task fails, because an earlier answer was not counted",
+    "unannounced": "the task fails, because no user could be notified",
 }
 
 
-def describe_timeout(state: RequestState, deadline: datetime | None) -> str:
+def describe_timeout(state: RequestState, deadline: datetime | None, *, has_objection: bool = False) -> str:
     """Return a sentence to show after the deadline, or nothing if there is none.
 
     :param deadline: The response deadline, or the timeout of the Dag run if that is earlier.
+    :param has_objection: See :func:`find_timeout_obstacle`.
     """
     if deadline is None or state.callback is not None:
         return ""
     if deadline != state.deadline:
         return _format_sentence("the Dag run fails")
-    if would_approve_unannounced(state):
-        return _format_sentence("the task fails, because no user could be notified")
-    if state.policy is not None and state.policy.on_timeout in _ACTIONS:
-        return _format_sentence(_ACTIONS[state.policy.on_timeout])
-    if isinstance(validate_defaults(state), Accepted):
-        return describe_timeout_defaults(state.defaults)
-    return describe_timeout_defaults(defaults=None)
+    if obstacle := find_timeout_obstacle(state, has_objection=has_objection):
+        return _format_sentence(_EFFECT_BY_OBSTACLE[obstacle])
+    action = find_timeout_action(state)
+    if action.uses_defaults:
+        is_valid = action.options and isinstance(validate_defaults(state), Accepted)
+        return describe_timeout_defaults(action.options if is_valid else None)
+    if action.state:
+        return _format_sentence("the task is skipped" if action.state == "skipped" else "the task fails")
+    return _format_sentence(f"the request is {'approved automatically' if action.approves else 'rejected'}")
 
 
 def describe_timeout_defaults(defaults: Sequence[str] | None) -> str:

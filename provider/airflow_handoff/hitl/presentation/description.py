@@ -119,7 +119,10 @@ class Description:
         """Return what happens at the deadline, or an empty string if it has none or no state."""
         if self.state is None:
             return ""
-        return deadlines.describe_timeout(self.state, self.circumstances.deadline)
+        has_objection = bool(self.turned_away or self.circumstances.earlier.objections)
+        return deadlines.describe_timeout(
+            self.state, self.circumstances.deadline, has_objection=has_objection
+        )
 
     def describe_earlier_decision(self, format_name: NameFormatter = str, zone: tzinfo = timezone.utc) -> str:
         """Return how it was decided before a clear, or an empty string if it was not."""
