@@ -175,6 +175,9 @@ model-long: $(FAB_ENV) ## Run generated histories with a new seed for an hour (A
 model-retries: $(FAB_ENV) ## Run histories in which a retry meets a changed world (ARGS="--help")
 	@$(FAB_BIN)/python -m tests.model.retries $(ARGS)
 
+model-channels: $(FAB_ENV) ## Run histories that read every page and message (ARGS="--help")
+	@$(FAB_BIN)/python -m tests.model.channels $(ARGS)
+
 compare: $(FAB_ENV) ## Compare with the standard provider (ARGS="--minutes 30 --seed 7")
 	@$(FAB_BIN)/python -m tests.model.reference $(ARGS)
 
@@ -187,7 +190,7 @@ model-mutations: $(FAB_ENV) ## Report which deliberate bugs the tests find (ARGS
 chaos: $(DEV_ENV) ## Kill components at random while requests run (ARGS="--help")
 	@$(BIN)/python -m tests.chaos $(ARGS)
 
-.PHONY: test-newest test-language coverage model-long model-retries model-edits compare \
+.PHONY: test-newest test-language coverage model-long model-retries model-channels model-edits compare \
 	model-mutations chaos
 
 # -- Recorded results and benchmarks

@@ -2,20 +2,12 @@
 
 from __future__ import annotations
 
-import contextlib
 import gc
-import io
 import os
 
-import httpx
 import pytest
-from click.testing import CliRunner
 from tests.model.databases import database
-
-from airflow_handoff.cli import handoff
-from airflow_handoff.client import backup, download
-from airflow_handoff.client import cli as client_cli
-from airflow_handoff.client.client import HandoffClient
+from tests.model.terminal import connect_cli
 
 pytest.importorskip("airflow.providers.fab", reason="requires an environment with the FAB auth manager")
 
@@ -85,28 +77,7 @@ def configure_fab(airflow, monkeypatch, tmp_path):
 @pytest.fixture
 def cli(airflow, monkeypatch):
     """Run the CLI as admin against the deployment."""
-
-    def forward(request):
-        with contextlib.redirect_stdout(io.StringIO()):  # The server logs to standard output.
-            sent = {
-                name: request.headers[name]
-                for name in ("content-type", "handoff-seen")
-                if name in request.headers
-            }
-            response = airflow.call(
-                "admin", request.method, str(request.url), content=request.content, headers=sent
-            )
-        headers = {"content-type": response.headers["content-type"]}
-        return httpx.Response(response.status_code, content=response.content, headers=headers)
-
-    def create_client(_):
-        return HandoffClient("http://airflow.example", transport=httpx.MockTransport(forward))
-
-    for module in (client_cli, download, backup):
-        monkeypatch.setattr(module, "create_client", create_client)
-    return lambda *args: CliRunner().invoke(
-        handoff, [*map(str, args), "--url=http://airflow.example", "--token=t"]
-    )
+    return connect_cli(airflow, monkeypatch)
 
 
 @pytest.fixture

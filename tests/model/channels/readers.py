@@ -7,12 +7,17 @@ import re
 from datetime import datetime
 from typing import NamedTuple
 
+from tests.model.audit_downloads import download_decisions
 from tests.model.channels.story import DELEGATE, ESCALATED_USER, REQUESTER
+from tests.model.history_pages import read_list_rows
 
 from airflow_handoff.client import cli as client_cli
 from airflow_handoff.client.mcp import _dump_request_with_text
+from airflow_handoff.exceptions import HandoffError
 
 _NAME = re.compile(rf"\b(?:ada|bob|cleo|dan|{DELEGATE}|{ESCALATED_USER}|{REQUESTER})\b")
+_ASKED_AGAIN = re.compile(r"asked again\. ([^.\n]*)\.")
+_UNCOUNTED = re.compile(r"([^.\n]*) before the task was retried[^.\n]*\.")
 _OUTCOME_WORDS = {
     "approved": "approved",
     "rejected": "rejected",
@@ -28,6 +33,7 @@ class Reading(NamedTuple):
     :param text: Everything, including the sums and the users who tried to answer.
     :param reader: The user whom it calls "you".
     :param names_voters: Whether it says who has approved a pending request.
+    :param kind: ``page`` and ``message`` say more and less than the others about an earlier decision.
     """
 
     status: str
@@ -35,6 +41,7 @@ class Reading(NamedTuple):
     asked_at: str | None = None
     reader: str = ""
     names_voters: bool = True
+    kind: str = ""
 
 
 def strip_tags(markup):
@@ -54,11 +61,11 @@ def read_page(run, user):
     status = "\n".join(re.findall(r'<(?:p|li)[^>]*class="status [^>]*>(.*?)</(?:p|li)>', heading))
     asked_at = _find(r'Requested by.*?<time datetime="([^"]+)"', heading)
     shown = re.sub(r'<ol class="timeline">.*?</ol>', "", page, flags=re.DOTALL)
-    return Reading(strip_tags(status), strip_tags(shown), asked_at, user)
+    return Reading(strip_tags(status), strip_tags(shown), asked_at, user, kind="page")
 
 
 def read_list(run, user, path):
-    """Read the only row of a list. A status that all rows share is below them."""
+    """Read the first row of a list. A status that all rows share is below them."""
     page = run.airflow.call(user, "GET", f"/handoff/{path}&dag={run.dag_id}").text
     status = _find(r'<p class="status [^>]*>(.*?)</p>', page) or _find(r"</bdi>\. (.*?)\s*</span>", page)
     asked_at = None if "history" in path else _find(r'<td class="age"><time datetime="([^"]+)"', page)
@@ -67,9 +74,10 @@ def read_list(run, user, path):
 
 def read_airflow_page(run):
     """Read the body that the Airflow UI receives."""
-    path = f"{run.path}/taskInstances/review/-1/hitlDetails"
+    path = f"{run.path}/taskInstances/review/{run.map_index}/hitlDetails"
     body = (
-        run.airflow.call("ada", "GET", path, headers={"sec-fetch-site": "same-origin"}).json()["body"] or ""
+        run.airflow.call("ada", "GET", path, headers={"sec-fetch-site": "same-origin"}).json().get("body")
+        or ""
     )
     text = re.sub(r"[*\\]", "", body)
     if f"/handoff/answer?dag_id={run.dag_id}" not in body:
@@ -80,19 +88,27 @@ def read_airflow_page(run):
 def read_json(detail):
     """Read the description that the REST API, ``--json`` and the MCP server return."""
     facts = detail.get("description") or {}
-    text = "\n".join([facts.get("notice") or "", *facts.get("sums", ())])
+    text = "\n".join(
+        [
+            *(facts.get(name) or "" for name in ("asked_again", "notice", "at_deadline")),
+            *facts.get("sums", ()),
+        ]
+    )
     return Reading("\n".join(facts.get("lines") or [facts.get("text", "")]), text, facts.get("asked_at"))
 
 
 def read_mcp(run):
     """Return what the tool that shows a request does, with the client of the ``cli`` fixture."""
     with client_cli.create_client(None) as client:
-        return read_json(_dump_request_with_text(client.show(f"{run.dag_id}/R/review"), client.base_url))
+        try:
+            return read_json(_dump_request_with_text(client.show(run.name), client.base_url))
+        except HandoffError as error:
+            return Reading(str(error), "")
 
 
 def read_message(text, reader=""):
     """Read the sentences above the subject of a message."""
-    return Reading(text.partition("Approve the payment run")[0], text, reader=reader)
+    return Reading(text.partition("Approve the payment run")[0], text, reader=reader, kind="message")
 
 
 def read_slack(run):
@@ -101,19 +117,19 @@ def read_slack(run):
         block for block in run.airflow.slack.message(run.channel)["blocks"] if "text" in block
     )
     text = "\n".join(block["text"]["text"] for block in sections)
-    return Reading(sections[0]["text"]["text"], f"{header['text']['text']}\n{text}")
+    return Reading(sections[0]["text"]["text"], f"{header['text']['text']}\n{text}", kind="message")
 
 
 def read_channels(run, cli, story):
     """Return the reading of each channel that users can open at any time."""
-    name = f"{run.dag_id}/R/review"
-    shown = cli("show", name).output
+    path = f"{run.api}/requests/review?map_index={run.map_index}"
+    shown = cli("show", run.name).output
     readings = {
         "page": read_page(run, "bob"),
         "requester's page": read_page(run, REQUESTER),
         "From my runs": read_list(run, REQUESTER, "inbox?view=asked"),
         "Airflow UI": read_airflow_page(run),
-        "REST API": read_json(run.airflow.call("ada", "GET", f"{run.api}/requests/review").json()),
+        "REST API": read_json(run.airflow.call("ada", "GET", path).json()),
         "handoff show": Reading(_find(r"\nstatus: +(.*?)\n\w", shown), shown.partition("\ntimeline:")[0]),
         "MCP": read_mcp(run),
     }
@@ -127,13 +143,35 @@ def read_channels(run, cli, story):
     }
 
 
+def find_miscounts(run, story):
+    """Yield each list that has a request twice, or a pending one among the closed."""
+    closed_count = story.earlier_request_count + bool(story.outcome)
+    record = run.airflow.call("bob", "GET", run.url.replace("/answer", "/record")).text
+    _, about = download_decisions(run)
+    counts = {
+        "the History": len(read_list_rows(run)),
+        "the record": record.count('<section class="card"'),
+        "the export": int(about["Requests"]),
+    }
+    for name, count in counts.items():
+        if count != closed_count:
+            yield f"{name} has {count} closed requests instead of {closed_count}"
+    details = run.airflow.call("ada", "GET", f"{run.path}/hitlDetails").json()
+    if (len(details["hitl_details"]), details["total_entries"]) != (1, 1):
+        yield f"Airflow lists {details['total_entries']} requests"
+
+
 def find_disagreements(reading, story):
     """Yield each fact that a channel lacks, or states otherwise than the story."""
     status, text = (_normalize(part, reading.reader) for part in (reading.status, reading.text))
     if story.outcome:
         yield from _check_outcome(status, text, story)
     else:
-        yield from _check_checklist(status, story, names_voters=reading.names_voters)
+        status = _UNCOUNTED.sub("", _ASKED_AGAIN.sub("", status))
+        if story.plan.quorum != "anyone":  # It has no checklist.
+            yield from _check_checklist(status, story, names_voters=reading.names_voters)
+        yield from _check_earlier_decision(text, reading.kind, story)
+        yield from _check_lost_objections(text, story)
         tried = set(_NAME.findall(" ".join(re.findall(r"([^.\n]*) tried to answer", text))))
         if tried != story.turned_away:
             yield f"{sorted(story.turned_away)} tried to answer, but it names {sorted(tried)}"
@@ -167,6 +205,29 @@ def _check_outcome(status, text, story):
     sentence = status.strip().partition("\n")[0]
     if not story.has_timed_out and _list_actors(sentence) != story.deciders:
         yield f"{sorted(story.deciders)} have decided, but its status is {status!r}"
+
+
+def _check_earlier_decision(text, kind, story):
+    decision = story.earlier_decision
+    sentence = _find(_ASKED_AGAIN.pattern, text)
+    if not (decision and decision.outcome in sentence):
+        if decision or sentence:
+            yield f"its earlier decision is {decision}, but it says {sentence!r}"
+        return
+    details = (_list_actors(sentence), "with 1 change" in sentence, "payment run" in sentence)
+    expected = (decision.deciders, decision.is_corrected, decision.has_other_subject)
+    if details != ((set(), False, False) if kind == "message" else expected):
+        yield f"the details of {decision} are wrong in {sentence!r}"
+    if bool(re.search(r"pay\S* had already succeeded", text)) != (story.was_paid and kind == "page"):
+        yield "whether pay had succeeded is wrong"
+
+
+def _check_lost_objections(text, story):
+    objectors = {user for user, _ in story.lost_objections}
+    if (named := _list_actors(" ".join(_UNCOUNTED.findall(text)))) != objectors:
+        yield f"the answers of {sorted(objectors)} were not counted, but it names {sorted(named)}"
+    if (objectors or story.turned_away) and "approved automatically" in text:
+        yield "it promises an approval, but the timeout would fail"
 
 
 def _check_checklist(status, story, *, names_voters):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from decimal import Decimal
 from random import Random
@@ -12,6 +12,7 @@ QUORUMS = {
     "groups": {"Finance": (2, ("ada", "bob", "cleo")), "Security": (1, ("dan",))},
     "pool": {"": (2, ("ada", "bob", "cleo"))},
     "everyone": {"": (3, ("ada", "bob", "cleo"))},
+    "anyone": {"": (1, ("ada", "bob", "cleo"))},
 }
 DELEGATOR, DELEGATE, ESCALATED_USER, REQUESTER = "ada", "admin", "olaf", "rita"
 AMOUNTS = {"A-1": Decimal("100000.00"), "A-2": Decimal("10000.50"), "A-3": Decimal("879.50")}
@@ -27,17 +28,33 @@ class Plan:
     escalates: bool = False
     required_rejections: int = 1
     on_timeout: str = "fail"
+    #: ``plain``, ``mapped`` or ``ask``.
+    shape: str = "plain"
 
     @classmethod
     def choose(cls, random: Random) -> Plan:
         """Return random arguments."""
+        shape = random.choice(["plain"] * 3 + ["mapped"] * 2 + ["ask"])
+        if shape == "ask":  # It has no policy.
+            return cls("anyone", shape=shape)
         return cls(
+            shape=shape,
             quorum=random.choice(list(QUORUMS)),
             has_table=random.random() < 0.5,
             escalates=random.random() < 0.5,
             required_rejections=random.choice((1, 2)),
             on_timeout=random.choice(list(_OUTCOME_BY_TIMEOUT_ACTION)),
         )
+
+
+@dataclass(frozen=True)
+class Decision:
+    """How a request was decided before a clear."""
+
+    outcome: str
+    deciders: set[str]
+    is_corrected: bool
+    has_other_subject: bool = False
 
 
 @dataclass
@@ -54,6 +71,16 @@ class Story:
     is_escalated: bool = False
     outcome: str | None = None
     has_timed_out: bool = False
+    try_number: int = 1
+    #: The user and the try of each rejection and correction, and of those that a retry could not count.
+    objections: set[tuple[str, int]] = field(default_factory=set)
+    lost_objections: set[tuple[str, int]] = field(default_factory=set)
+    has_escalated_vote: bool = False
+    earlier_decision: Decision | None = None
+    earlier_request_count: int = 0
+    was_paid: bool = False
+    #: Whether the last step has ended an open request by restarting its task.
+    expects_cancellation: bool = False
 
     def list_members(self, label: str) -> list[str]:
         """Return the assignees who can fill a line. An escalation adds no member to a group."""
@@ -117,14 +144,56 @@ class Story:
             self.votes = {}
         self.votes[DELEGATOR if user == DELEGATE else user] = (user, approves)
         self.turned_away.discard(user)
+        self.has_escalated_vote = self.is_escalated
+        same_users = {DELEGATOR, DELEGATE} if user in (DELEGATOR, DELEGATE) else {user}
+        self.objections -= {(name, number) for name in same_users for number in range(self.try_number)}
+        self.lost_objections &= self.objections
+        # Without defaults, any answer to ask() is an objection.
+        if correction or not approves or self.plan.shape == "ask":
+            self.objections.add((user, self.try_number))
         if len(self.list_voters(approves=False)) >= self.plan.required_rejections:
             self.outcome = "rejected"
         elif all(filled == required for filled, required in self.count_approvals().values()):
             self.outcome = "approved"
 
     def time_out(self) -> None:
-        """Apply the timeout, which never approves over a user who was turned away."""
+        """Apply the timeout, which never approves over an answer that was not counted."""
         self.has_timed_out = True
         self.outcome = _OUTCOME_BY_TIMEOUT_ACTION[self.plan.on_timeout]
-        if self.outcome == "approved" and self.turned_away:
+        if self.outcome == "approved" and (self.turned_away or self.lost_objections):
             self.outcome = "timed out"
+
+    def retry(self) -> None:
+        """Continue in a new attempt, whose timers start again."""
+        self.try_number += 1
+        self.is_escalated = self.has_escalated_vote
+
+    def change_question(self) -> None:
+        """Lose all answers, because a retry asks something else."""
+        self.expects_cancellation = self.plan.shape != "ask"
+        self.votes, self.amounts, self.outcome = {}, AMOUNTS.copy(), None
+        self.is_escalated = self.has_escalated_vote = False
+        self.lost_objections = set(self.objections)
+        if self.earlier_decision:
+            self.earlier_decision = replace(self.earlier_decision, has_other_subject=True)
+
+    def start_over(self, asked_between: tuple[datetime, datetime]) -> Story:
+        """Return the story of the request of a new run."""
+        request_count = self.earlier_request_count + 1
+        return Story(
+            self.plan, asked_between, is_delegated=self.is_delegated, earlier_request_count=request_count
+        )
+
+    def clear(self, asked_between: tuple[datetime, datetime]) -> Story:
+        """Return the story of the request that follows a clear."""
+        story = self.start_over(asked_between)
+        story.expects_cancellation = self.outcome is None and self.plan.shape != "ask"
+        story.earlier_decision = self.earlier_decision
+        story.was_paid = self.was_paid
+        if self.outcome in ("approved", "rejected"):
+            is_approved = self.outcome == "approved"
+            story.earlier_decision = Decision(
+                self.outcome, self.deciders, is_approved and self.amounts != AMOUNTS
+            )
+            story.was_paid |= is_approved or self.plan.shape == "ask"
+        return story

@@ -11,8 +11,8 @@ from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.guards.graph import UnreadableDag
 from airflow_handoff.hitl.presentation.description import Description
 from airflow_handoff.server.pages.html import build_page_query
-from airflow_handoff.server.services.lists import approval_keys
 from airflow_handoff.server.services.outlook import Outlook
+from airflow_handoff.server.services.tasks import graphs
 from airflow_handoff.server.services.users.display_names import DisplayNames
 
 _MAX_LISTED_TASKS = 5
@@ -56,8 +56,8 @@ def build_notice(
 def _list_successful_children(record: RequestRecord) -> list[str]:
     """List mapped tasks with their indexes, which are those of the request only within a mapped group."""
     try:
-        graph = approval_keys.read_graph(record.dag_id, record.dag_version_id)
-    except (approval_keys.DagVersionNotFound, UnreadableDag):
+        graph = graphs.read_graph(record.dag_id, record.dag_version_id)
+    except (graphs.DagVersionNotFound, UnreadableDag):
         return []
     if graph is None or record.task_id not in graph.nodes:
         return []
