@@ -7,14 +7,15 @@ from datetime import timedelta
 from typing import Any
 
 from airflow_handoff._arguments.effective import Expanded
-from airflow_handoff._lint.tasks import RequestTask
+from airflow_handoff._lint.tasks import Problems, RequestTask
 from airflow_handoff._request import assignees, resolution
 from airflow_handoff._request.arguments import is_literal, to_string_list
 from airflow_handoff._request.policy import UnresolvedPolicy
 from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.policy import Rules, needed_approvals
-from airflow_handoff.hitl.presentation.checklist import describe_deciders
+from airflow_handoff.hitl.presentation.checklist import describe_deciders, describe_later_deciders
 from airflow_handoff.hitl.respondent import Respondent
+from airflow_handoff.hitl.votes import can_only_reject
 
 UNKNOWN = "depends on the run"
 _COMPUTED_USERS = assignees.AssigneeReference("computed", "the users that the run computes")
@@ -26,9 +27,7 @@ def describe_approvers(request: RequestTask) -> str:
 
 
 def _describe_quorum(request: RequestTask) -> str:
-    groups = request.list_policy_entries("groups")
-    has_unknown_count = not is_literal([[group["name"], group["required"]] for group in groups])
-    if has_unknown_count or isinstance(request.arguments.get("groups"), Expanded):
+    if _has_unknown_groups(request):
         return f"who answers {UNKNOWN}"
     rules, collectives = _build_rules(request)
     required = request.arguments.get("required_approvals")
@@ -39,8 +38,37 @@ def _describe_quorum(request: RequestTask) -> str:
         return (
             describe_deciders(rules, collectives) + _describe_other_assignees(rules) + _describe_total(rules)
         )
-    later_steps = describe_deciders(rules, collectives).split("; later ")[1:]
-    return "; later ".join([f"all of {join_with_and([user.name for user in rules.first])}", *later_steps])
+    everyone = f"all of {join_with_and([user.name for user in rules.first])}"
+    return "; ".join(
+        [everyone, *describe_later_deciders(rules.model_copy(update={"groups": ()}), collectives)]
+    )
+
+
+def _has_unknown_groups(request: RequestTask) -> bool:
+    groups = request.list_policy_entries("groups")
+    has_unknown_count = not is_literal([[group["name"], group["required"]] for group in groups])
+    return has_unknown_count or isinstance(request.arguments.get("groups"), Expanded)
+
+
+def find_escalations_outside_groups(request: RequestTask) -> Problems:
+    """An escalation step adds a user who is in no group, although every approval must come from a group."""
+    given = request.arguments
+    if not (request.list_policy_entries("groups") and request.list_policy_entries("escalation")):
+        return
+    if _has_unknown_groups(request) or not is_literal(given.get("required_approvals")):
+        return
+    rules, collectives = _build_rules(request)
+    members = [user for group in rules.groups for user in group.people]
+    counted_users = rules.first if given.get("required_approvals") == "all" else members
+    if any(user in collectives for user in counted_users):
+        return
+    rules = resolution.expand_all_approvals(rules, given)
+    added_users = rules.able(user for step in rules.levels for user in step.people if user not in collectives)
+    if names := [user.name for user in added_users if can_only_reject(rules, user)]:
+        yield (
+            request.task,
+            f"{request.task_id} escalates to {join_with_and(names)}, whose approval counts for no group.",
+        )
 
 
 def _describe_other_assignees(rules: Rules) -> str:

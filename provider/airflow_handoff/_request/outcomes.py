@@ -111,12 +111,16 @@ def list_voters(state: RequestState, answer: Answer | None) -> list[dict[str, An
     answers: Sequence[Answer] = state.votes
     if not answers and answer is not None:
         answers = [answer]
-    return [
-        {
+    voters = []
+    for vote in answers:
+        if vote.respondent is None:
+            continue
+        voter = {
             "name": vote.respondent.name,
             "options": list(vote.chosen_options),
             "at": vote.responded_at.isoformat() if vote.responded_at else None,
         }
-        for vote in answers
-        if vote.respondent
-    ]
+        if isinstance(vote, Vote) and vote.stands_in_for:
+            voter["stands_in_for"] = vote.stands_in_for.name
+        voters.append(voter)
+    return voters

@@ -13,7 +13,7 @@ from airflow_handoff.hitl.approvers import list_users_at_level
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Decision, Escalate, Remind, apply_decision
-from airflow_handoff.hitl.votes import compute_progress
+from airflow_handoff.hitl.votes import compute_progress, map_awaited_users
 
 
 def retry_deliveries(
@@ -68,11 +68,12 @@ def escalate_request(notifications: Notifications, state: RequestState, decision
 def _build_progress_facts(state: RequestState, now: datetime) -> dict[str, Any]:
     """Return the request's progress for notifiers."""
     vote_progress = compute_progress(state, now)
+    awaited_users = map_awaited_users(state, now)
     pending_users = vote_progress.waiting_for if vote_progress else ()
     return {
         "level": state.level,
         "reminders": state.reminders,
         "deadline": state.deadline.isoformat() if state.deadline else None,
         "progress": vote_progress.sentence if vote_progress else None,
-        "waiting_for": [user.model_dump() for user in pending_users],
+        "waiting_for": [user.model_dump() for user in pending_users if user.is_one_of(awaited_users)],
     }

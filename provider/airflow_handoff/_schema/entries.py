@@ -61,11 +61,15 @@ class Requester(_Model):
 
 
 class Voter(_Model):
-    """An answer that counted. Before 0.3 it has no time."""
+    """An answer that counted. Before 0.3 it has no time.
+
+    :param stands_in_for: The delegator whose slot this assignee's own approval has filled.
+    """
 
     name: str
     options: list[str]
     at: AwareDatetime | None = None
+    stands_in_for: str | None = None
 
 
 class StoredFile(_Model):
@@ -226,6 +230,7 @@ class Receipt(Details):
 class Answer(Decision, Receipt):
     """A user or a callback has answered. The entry has enough to recover a vote after a retry.
 
+    :param delegators: The members of groups for whom this assignee's own approval may stand in.
     :param changed: For a vote, the old and new value of each corrected form field.
     :param changes: The corrections, cell by cell. If there are many, they are in *changes_file*.
     :param expects_outcome: Whether the task records how the request ends.
@@ -238,6 +243,7 @@ class Answer(Decision, Receipt):
     comment: str | None = None
     level: int | None = None
     on_behalf_of: User | None = None
+    delegators: list[User] = Field(default_factory=list)
     changed: dict[str, Any] | None = None
     changes: list[ChangedValue] = Field(default_factory=list)
     changes_file: StoredFile | None = None

@@ -10,7 +10,7 @@ import msgspec
 
 from airflow_handoff.hitl import CALLBACK_ID
 from airflow_handoff.hitl.policy import Rules, unfilled, unique_users
-from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.hitl.question import Respondent, Vote
 from airflow_handoff.hitl.state import Delegation, RequestState
 
 #: Minimum interval between resolver calls triggered by an unlisted user trying to answer.
@@ -80,6 +80,8 @@ def evaluate_eligibility(
     delegators = []
     if not user.is_one_of(assignees):
         delegators = _list_delegators(state, user, now)
+    elif (state.delegations or state.reassignments) and is_before_own_step(state, user, now):
+        delegators = _list_eligible_delegators(state, user, now)
     if not delegators:
         return _find_policy_denial(state, user, now) or Eligible()
     denials = {delegator: _find_policy_denial(state, delegator, now) for delegator in delegators}
@@ -87,6 +89,46 @@ def evaluate_eligibility(
     if not eligible_users:
         return next(filter(None, denials.values()))
     return Eligible(_choose_delegator(state, user, eligible_users))
+
+
+def is_before_own_step(state: RequestState, user: Respondent, now: datetime) -> bool:
+    """Return whether *user* is assigned only by an escalation step that has yet to begin."""
+    if state.policy is None:
+        return False
+    level = compute_escalation_level(state, now)
+    is_assigned_later = any(user.is_one_of(step.people) for step in state.policy.levels[level:])
+    return is_assigned_later and not user.is_one_of(list_users_at_level(state.policy, level))
+
+
+def _list_eligible_delegators(state: RequestState, user: Respondent, now: datetime) -> list[Respondent]:
+    delegators = _list_delegators(state, user, now)
+    return [delegator for delegator in delegators if _find_policy_denial(state, delegator, now) is None]
+
+
+def list_group_delegators(state: RequestState, user: Respondent, now: datetime) -> tuple[Respondent, ...]:
+    """Return the members of groups for whom an assignee's own approval may stand in, if it is given *now*."""
+    if state.policy is None or not (state.delegations or state.reassignments):
+        return ()
+    members = [member for group in state.policy.groups for member in group.people]
+    # A correction discards their rejection, and must not approve for them as well.
+    objectors = [vote.counts_for for vote in state.votes if not vote.approved]
+    return tuple(
+        delegator
+        for delegator in _list_eligible_delegators(state, user, now)
+        if delegator.is_one_of(members) and not delegator.is_one_of(objectors)
+    )
+
+
+def find_early_vote(state: RequestState, user: Respondent) -> Vote | None:
+    """Return the vote that another assignee cast for *user*, before their own escalation step.
+
+    It does not keep *user* from voting, because the quorum may need both.
+    """
+    vote = state.find_vote(user)
+    if vote is None or vote.on_behalf_of is None or vote.respondent is None:
+        return None
+    is_by_assignee = vote.respondent.is_one_of(state.question.assigned_users)
+    return vote if is_by_assignee and not vote.respondent.is_same_as(user) else None
 
 
 def _is_still_admitted(state: RequestState, user: Respondent, now: datetime) -> bool:

@@ -52,6 +52,7 @@ class PastEvent:
     :param level: The escalation level at the time.
     :param is_in_row: Whether the HITL row still has this answer. False if the task reopened the request.
     :param on_behalf_of: The delegator, even if the delegation has since ended.
+    :param delegators: Those for whom an assignee's own approval could stand in at the time.
     :param row_question: The subject, body and options that were answered, if there is no digest.
     :param is_cleared: Whether the task has been cleared since.
     :param question_number: The round or the position of the ``ask()`` call, if it is known.
@@ -79,6 +80,7 @@ class PastEvent:
     lacks_values: bool = False
     timeout_outcome: str | None = None
     error_name: str | None = None
+    delegators: tuple[Respondent, ...] = ()
 
     @property
     def user_name(self) -> str:
@@ -132,17 +134,20 @@ class PastEvent:
             for name in _OPTIONAL_FIELDS
             if getattr(self, name) != getattr(PastEvent, name)
         }
+        if self.delegators:
+            optional_fields["delegators"] = [user.model_dump() for user in self.delegators]
         return {**self.answer.model_dump(mode="json"), **recovery_fields, **optional_fields}
 
     def restore_state(self, state: RequestState) -> RequestState:
         """Return the state as it was on resume. Respondents in the audit log are already authorized."""
         user = self.answer.respondent
-        delegator = self.on_behalf_of
+        delegators = (self.on_behalf_of,) if self.on_behalf_of else self.delegators
         responded_at = self.answer.responded_at
         delegations: tuple[Delegation, ...] = ()
-        if user and delegator and responded_at:
-            delegations = (
-                Delegation(delegator=delegator.id, receiver=user.id, until=responded_at + _DELEGATION_MARGIN),
+        if user and responded_at:
+            delegations = tuple(
+                Delegation(delegator=delegator.id, receiver=user.id, until=responded_at + _DELEGATION_MARGIN)
+                for delegator in delegators
             )
         admitted = (user.id,) if user else ()
         level = max(state.level, self.level)
@@ -209,6 +214,7 @@ def parse_past_event(record: Mapping[str, Any]) -> PastEvent:
         level=int(record.get("level") or 0),
         is_in_row=bool(record.get("stands")),
         on_behalf_of=Respondent.from_value(delegator) if delegator else None,
+        delegators=tuple(map(Respondent.from_value, record.get("delegators") or ())),
         row_question=record.get("asked"),
         **{name: record[name] for name in _OPTIONAL_FIELDS if name in record},
     )

@@ -7,7 +7,14 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Any, Literal
 
-from pydantic import AliasChoices, BaseModel, ConfigDict, Field
+from pydantic import (
+    AliasChoices,
+    BaseModel,
+    ConfigDict,
+    Field,
+    SerializerFunctionWrapHandler,
+    model_serializer,
+)
 
 from airflow_handoff.hitl.digest import hash_question, matches_question
 from airflow_handoff.hitl.question_parts import (
@@ -177,11 +184,29 @@ class Vote(Answer):
     :param level: The escalation level when the vote was cast, starting at 0.
     :param on_behalf_of: The delegator, if the respondent voted as a delegate.
     :param changed: The fields that the approver corrected, as ``{name: (old, new)}``.
+    :param delegators: The assignees whose slot in a group this approval by another assignee may fill instead.
+    :param stands_in_for: The one of them whose slot it has filled, once the request is approved.
     """
 
     level: int = 0
     on_behalf_of: Respondent | None = None
     changed: dict[str, tuple[Any, Any]] = Field(default_factory=dict)
+    delegators: tuple[Respondent, ...] = ()
+    stands_in_for: Respondent | None = None
+
+    @model_serializer(mode="wrap")
+    def _omit_unused_fields(self, serialize: SerializerFunctionWrapHandler):  # type: ignore[no-untyped-def]
+        """Keep other votes as earlier releases wrote them. A return type would replace the JSON Schema."""
+        fields = serialize(self)
+        if not self.delegators:
+            fields.pop("delegators", None)
+            fields.pop("stands_in_for", None)
+        return fields
+
+    @property
+    def represented(self) -> Respondent | None:
+        """The other user for whom the vote was cast, or whose slot it has filled."""
+        return self.on_behalf_of or self.stands_in_for
 
     @property
     def counts_for(self) -> Respondent:

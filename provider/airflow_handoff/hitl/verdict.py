@@ -25,6 +25,7 @@ from airflow_handoff.hitl.question import (
     drop_comment,
     find_json_problems,
 )
+from airflow_handoff.hitl.seating import seat_votes
 from airflow_handoff.hitl.state import EventName, InvalidAnswer, RequestState, TraceEvent
 from airflow_handoff.hitl.validation import Refused, Verdict, validate_answer
 
@@ -146,11 +147,8 @@ def _evaluate_answer(state: RequestState, answer: Answer, now: datetime, admitte
     if not is_approval:
         return verdict
     answer_fields = {**valid_answer.model_dump(), "responded_at": valid_answer.responded_at or now}
-    return _count_vote(
-        state,
-        rules,
-        Vote(**answer_fields, level=approvers.compute_escalation_level(state, now), on_behalf_of=delegator),
-    )
+    vote = Vote(**answer_fields, level=approvers.compute_escalation_level(state, now), on_behalf_of=delegator)
+    return _count_vote(state, rules, vote, now)
 
 
 def apply_decision(state: RequestState, decision: Decision, now: datetime) -> RequestState:
@@ -205,8 +203,12 @@ def _apply_refusal(state: RequestState, reasons: tuple[str, ...], answer: Answer
 
 
 def _apply_vote(state: RequestState, decision: Counted) -> RequestState:
-    discarded = [vote for vote in state.votes if vote not in decision.votes]
+    # An early vote may have become its delegate's own.
+    retained_answers = [vote.plain for vote in decision.votes]
+    discarded = [vote for vote in state.votes if vote.plain not in retained_answers]
     updates: dict[str, Any] = {"votes": decision.votes}
+    if isinstance(decision, Approved) and state.policy is not None:
+        updates["votes"] = seat_votes(state.policy, decision.votes)
     if isinstance(decision, Corrected):
         # Votes on the previous values do not count for the corrected ones.
         updates["earlier"] = (*state.earlier, *discarded)
@@ -227,7 +229,13 @@ def _apply_vote(state: RequestState, decision: Counted) -> RequestState:
 # -- votes
 
 
-def _count_vote(state: RequestState, rules: Rules, vote: Vote) -> Decision:
+def _count_vote(state: RequestState, rules: Rules, vote: Vote, now: datetime) -> Decision:
+    if vote.on_behalf_of is None:
+        state = counting.release_early_vote(state, vote.counts_for, now)
+    if vote.on_behalf_of is None and vote.approved:
+        vote = vote.model_copy(
+            update={"delegators": approvers.list_group_delegators(state, vote.counts_for, now)}
+        )
     if refusal := _refuse_repeated_vote(state, vote):
         return refusal
     replaced_vote = state.find_vote(vote.counts_for)
@@ -264,7 +272,7 @@ def _refuse_repeated_vote(state: RequestState, vote: Vote) -> Refused | None:
     owner = vote.counts_for
     user = vote.respondent or owner
     existing_vote = state.find_vote(user) or state.find_vote(owner)
-    if existing_vote is None:
+    if existing_vote is None or approvers.find_early_vote(state, user):
         return None
     by_another = not (existing_vote.respondent or owner).is_same_as(user)
     if by_another and vote.on_behalf_of is not None:
@@ -297,7 +305,7 @@ def list_closed_options(
 ) -> tuple[str, ...]:
     """Return the options that an eligible user cannot choose with any form values, because of a vote."""
     existing_vote = state.find_vote(user) or state.find_vote(delegator or user)
-    if existing_vote is None:
+    if existing_vote is None or approvers.find_early_vote(state, user):
         return ()
     if delegator is not None and not (existing_vote.respondent or delegator).is_same_as(user):
         return state.question.options

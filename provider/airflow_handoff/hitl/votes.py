@@ -11,12 +11,16 @@ from pydantic import BaseModel, ConfigDict, Field
 from airflow_handoff._text import format_actor
 from airflow_handoff.hitl.approvers import (
     compute_escalation_level,
+    find_early_vote,
+    is_before_own_step,
     join_with_and,
+    list_group_delegators,
     list_users_at_level,
     map_voters_to_delegators,
 )
 from airflow_handoff.hitl.policy import Rules, needed_approvals, unfilled
 from airflow_handoff.hitl.question import APPROVE, Respondent, Vote
+from airflow_handoff.hitl.seating import list_seated_users, seat_votes
 from airflow_handoff.hitl.state import RequestState
 
 _NUMBER_WORDS = ("no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine")
@@ -76,8 +80,10 @@ def compute_progress(state: RequestState, now: datetime | None = None) -> VotePr
     )
 
 
-def describe_cast_votes(state: RequestState) -> str:
+def describe_cast_votes(state: RequestState, *, with_changes: bool = True) -> str:
     """List the votes with their corrections: ``ada approved, bob rejected``."""
+    if not with_changes:
+        return ", ".join(f"{name_voter(vote)} {vote.verb}" for vote in state.votes)
     return ", ".join(
         f"{name_voter(vote)} {vote.verb}{_describe_changes(state, _include_own_corrections(state, vote))}"
         for vote in state.votes
@@ -93,7 +99,7 @@ def describe_tally(state: RequestState) -> str:
 
 def count_filled_slots(rules: Rules, votes: Sequence[Vote]) -> int:
     """Count the filled quorum slots. An approval fills none if only other groups' slots are left."""
-    approved = [vote.counts_for for vote in votes if vote.approved]
+    approved = list_seated_users(seat_votes(rules, votes))
     return min(len(approved), needed_approvals(rules) - sum(unfilled(rules.groups, approved).values()))
 
 
@@ -102,33 +108,62 @@ def has_quorum(rules: Rules, votes: Sequence[Vote]) -> bool:
     return count_filled_slots(rules, votes) >= needed_approvals(rules)
 
 
-def can_fill_slot(rules: Rules, votes: Sequence[Vote], user: Respondent) -> bool:
-    """Return whether an approval by *user* would bring the request closer to its quorum."""
-    return count_filled_slots(
-        rules, (*votes, Vote(chosen_options=(APPROVE,), respondent=user))
-    ) > count_filled_slots(rules, votes)
+def can_only_reject(rules: Rules, user: Respondent) -> bool:
+    """Return whether *user* is in no group, although every approval must come from one."""
+    if needed_approvals(rules) > sum(group.required for group in rules.groups):
+        return False
+    return not any(user.is_one_of(group.people) for group in rules.groups)
+
+
+def explain_unneeded_approval(state: RequestState, user: Respondent, now: datetime) -> str:
+    """Return a sentence for an assignee whose approval can never fill a slot, or else an empty string."""
+    if (
+        state.policy is None
+        or not can_only_reject(state.policy, user)
+        or list_group_delegators(state, user, now)
+    ):
+        return ""
+    return "You can reject this request, but your approval does not count for any required group."
+
+
+def release_early_vote(state: RequestState, user: Respondent, now: datetime) -> RequestState:
+    """Before *user* votes, return an early vote for them to its delegate, if that user's step has begun."""
+    early_vote = find_early_vote(state, user)
+    if early_vote is None or is_before_own_step(state, early_vote.respondent or user, now):
+        return state
+    own_vote = early_vote.model_copy(update={"on_behalf_of": None})
+    votes = tuple(own_vote if vote is early_vote else vote for vote in state.votes)
+    return state.model_copy(update={"votes": votes})
 
 
 def map_awaited_users(state: RequestState, now: datetime) -> dict[Respondent, Respondent | None]:
     """Map the users whose answer is needed to their delegators. Groups that are complete need none."""
-    awaited_users = {
-        user: delegator
-        for user, delegator in map_voters_to_delegators(state, now).items()
-        if not state.find_vote(delegator or user)
-    }
     rules = state.policy
-    if state.kind != "approval" or rules is None or not rules.groups:
-        return awaited_users
-    useful_users = {
-        user: delegator
-        for user, delegator in awaited_users.items()
-        if can_fill_slot(rules, state.votes, delegator or user)
-    }
+    group_rules = rules if state.kind == "approval" and rules is not None and rules.groups else None
+    filled_count = count_filled_slots(group_rules, state.votes) if group_rules else 0
+    awaited_users = {}
+    useful_users = {}
+    for user, delegator in map_voters_to_delegators(state, now).items():
+        before_vote = state if delegator else release_early_vote(state, user, now)
+        if before_vote.find_vote(delegator or user):
+            continue
+        awaited_users[user] = delegator
+        if group_rules is None:
+            continue
+        delegators = () if delegator else list_group_delegators(state, user, now)
+        approval = Vote(chosen_options=(APPROVE,), respondent=delegator or user, delegators=delegators)
+        if count_filled_slots(group_rules, (*before_vote.votes, approval)) > filled_count:
+            useful_users[user] = delegator
     return useful_users or awaited_users
 
 
-def describe_vote_to_voter(state: RequestState, user: Respondent) -> str | None:
-    """Describe a user's vote to them: ``you approved; one more is needed.``"""
+def describe_vote_to_voter(
+    state: RequestState, user: Respondent, *, has_checklist: bool = False
+) -> str | None:
+    """Describe a user's vote to them: ``you approved; one more is needed.``
+
+    :param has_checklist: Whether the reader already sees what is still needed.
+    """
     vote = state.find_vote(user)
     if vote is None or state.policy is None:
         return None
@@ -141,6 +176,8 @@ def describe_vote_to_voter(state: RequestState, user: Respondent) -> str | None:
     missing_rejections = state.policy.required_rejections - count_votes(state.votes, "rejected")
     if missing_count == 0 or (not vote.approved and missing_rejections <= 0):
         return f"{action}; it is decided."
+    if has_checklist:
+        return f"{action}."
     if not vote.approved:
         noun = "rejection" if missing_rejections == 1 else "rejections"
         return f"{action}; {_spell_number(missing_rejections)} more {noun} would decide."
@@ -155,7 +192,7 @@ def count_votes(votes: Sequence[Vote], verb: str) -> int:
 
 def describe_missing_approvals(rules: Rules, votes: Sequence[Vote]) -> tuple[str, ...]:
     """Describe the approvals that are still needed."""
-    approved = [vote.counts_for for vote in votes if vote.verb == "approved"]
+    approved = list_seated_users(seat_votes(rules, votes))
     slots = unfilled(rules.groups, approved)
     others = needed_approvals(rules) - len(approved) - sum(slots.values())
     phrases = [f"{_spell_number(number)} more of {name}" for name, number in slots.items()]
@@ -204,7 +241,7 @@ def _include_own_corrections(state: RequestState, vote: Vote) -> Vote:
 def name_voter(vote: Vote, format_name: Callable[[str], str] = str, *, in_list: bool = False) -> str:
     """Name the user who voted, and the delegator if they voted as a delegate."""
     name = format_name(vote.respondent.name) if vote.respondent else None
-    delegator = format_name(vote.on_behalf_of.name) if vote.on_behalf_of else None
+    delegator = format_name(vote.represented.name) if vote.represented else None
     return format_actor(name, delegator, in_list=in_list)
 
 

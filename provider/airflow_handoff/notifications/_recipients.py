@@ -8,7 +8,7 @@ from datetime import datetime
 from airflow_handoff.hitl.approvers import list_users_at_level, map_voters_to_delegators
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.votes import map_awaited_users
+from airflow_handoff.hitl.votes import map_awaited_users, release_early_vote
 from airflow_handoff.notifications import undone
 from airflow_handoff.notifications._report import DeliveryReport
 
@@ -22,7 +22,8 @@ def list_concerned_users(state: RequestState, event: str, now: datetime) -> list
     users = [
         user
         for user, delegator in map_voters_to_delegators(state, now).items()
-        if state.find_vote(delegator or user) is None or user.is_one_of(turned_away)
+        if not release_early_vote(state, user, now).find_vote(delegator or user)
+        or user.is_one_of(turned_away)
     ]
     return add_overruled_approvers(state, users)
 

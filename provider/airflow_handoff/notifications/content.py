@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from datetime import datetime, time
+from datetime import datetime, time, timezone
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._text import capitalize_first
@@ -18,7 +18,7 @@ from airflow_handoff.hitl.presentation.text import escape_markdown, truncate_at_
 from airflow_handoff.hitl.question import APPROVED_OUTCOMES, Respondent, drop_comment
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.tables import authors
-from airflow_handoff.hitl.votes import describe_cast_votes, list_current_votes
+from airflow_handoff.hitl.votes import describe_cast_votes, explain_unneeded_approval, list_current_votes
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -153,7 +153,9 @@ def describe_event(
     progress_lines = _describe_progress(description, format_name)
     if event["event"] == "reminded":
         return "Reminder", ("This request is still waiting for an answer.", *progress_lines)
-    if escalation := _describe_escalation(state, user):
+    has_lost_approval = user is not None and _has_lost_approval(state, user)
+    is_asked_again = has_lost_approval and event["event"] == "asked"
+    if not is_asked_again and (escalation := _describe_escalation(state, user)):
         mark, sentence = escalation
         return mark, (sentence, *progress_lines)
     invalid = state.refused[-1] if state.refused else None
@@ -164,17 +166,28 @@ def describe_event(
     hidden = result.get_correction_field_names(state) if result.is_hidden_from_messages(state) else ()
     changes = authors.describe_corrections(state, _FORMATS, secrets.redact_in_task, hidden)
     if changes or state.round > 1:
-        return "Changed", (*_truncate_changes(changes), *_quote_change_request(state), *progress_lines)
+        lines = [*_truncate_changes(changes), *_quote_change_request(state)]
+        if has_lost_approval:
+            lines.append("Your approval no longer counts, because it was given before this change.")
+        return "Changed", (*lines, *_describe_progress(description, format_name, with_changes=False))
     return "", progress_lines
 
 
-def _describe_progress(description: Description, format_name: NameFormatter) -> tuple[str, ...]:
+def _has_lost_approval(state: RequestState, user: Respondent) -> bool:
+    """Return whether a correction or a revision has discarded the last vote of *user*, an approval."""
+    votes = [vote for vote in state.earlier if vote.counts_for.is_same_as(user)]
+    return bool(votes) and votes[-1].approved and state.find_vote(user) is None
+
+
+def _describe_progress(
+    description: Description, format_name: NameFormatter, *, with_changes: bool = True
+) -> tuple[str, ...]:
     """Describe who has voted, who is still needed and who tried to answer, except for a plain question."""
     checklist = description.checklist
     lines = []
     if checklist is not None and description.state is not None and not checklist.is_single_answer:
         if description.replies:
-            lines.append(f"{describe_cast_votes(description.state)}.")
+            lines.append(f"{describe_cast_votes(description.state, with_changes=with_changes)}.")
         elif checklist.required > 1:
             lines.append(f"This request needs {checklist.required} approvals.")
         lines.append(f"{description.describe_status(format_name).text.removesuffix('.')}.")
@@ -191,6 +204,8 @@ def _describe_escalation(state: RequestState, user: Respondent | None) -> tuple[
     if not eligible or (user and user.is_one_of(list_users_at_level(state.policy, level=0))):
         return None
     if user and user.is_one_of(eligible):
+        if limit := explain_unneeded_approval(state, user, datetime.now(timezone.utc)):
+            return "Escalated", f"This request was escalated to you. {limit}"
         return "Your turn", "This request was escalated to you."
     names = join_with_and([assignee.name for assignee in eligible])
     return "Escalated", f"This request was escalated to {names}."

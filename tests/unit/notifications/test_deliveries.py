@@ -129,7 +129,7 @@ def test_a_bounce_does_not_keep_an_escalation_from_the_others(approval):
 
 def test_a_complete_group_is_not_reminded(approval):
     mail = Service()
-    groups = [Group("finance", ["ada", "bob"]), Group("treasury", ["dan"])]
+    groups = [Group(name="finance", users=["ada", "bob"]), Group(name="treasury", users=["dan"])]
     approval.start(reminder_notifiers=Courier(mail), assigned_users=None, groups=groups, remind_after=MINUTE)
     approval.approve("ada")
     approval.wait_until(2)

@@ -8,8 +8,10 @@ from typing import NamedTuple
 from airflow_handoff._text import capitalize_first
 from airflow_handoff.hitl.approvers import join_with_and, list_users_at_level
 from airflow_handoff.hitl.policy import GroupRule, Rules, fill_slots, needed_approvals, unfilled
-from airflow_handoff.hitl.question import Respondent, Vote
-from airflow_handoff.hitl.votes import count_filled_slots, name_voter
+from airflow_handoff.hitl.presentation.text import humanize_name
+from airflow_handoff.hitl.question import APPROVE, Respondent, Vote
+from airflow_handoff.hitl.seating import list_absent_delegators, list_seated_users, seat_votes
+from airflow_handoff.hitl.votes import can_only_reject, count_filled_slots, name_voter
 
 #: Returns what a channel calls the user with this name, such as a full name or ``you``.
 NameFormatter = Callable[[str], str]
@@ -20,10 +22,14 @@ _MAX_NAMES = 8
 
 
 class Awaited(NamedTuple):
-    """An assignee whose answer is needed, and the delegates who can give it instead."""
+    """An assignee whose answer is needed, and the delegates who can give it instead.
+
+    :param stands_in_for: The other assignees whose slot the approval of this one can fill.
+    """
 
     assignee: Respondent
     delegates: tuple[Respondent, ...] = ()
+    stands_in_for: tuple[Respondent, ...] = ()
 
 
 class Line(NamedTuple):
@@ -33,6 +39,7 @@ class Line(NamedTuple):
     :param filled: How many of the *required* approvals are there. A group can have more *approvals*.
     :param awaited: Who can give a missing one now.
     :param movable: The approvals by its members that count for another group, unless that fills without them.
+    :param substitutes: The members of a complete group whose approval would free one for another group.
     """
 
     group: str
@@ -41,6 +48,7 @@ class Line(NamedTuple):
     approvals: tuple[Vote, ...]
     awaited: tuple[Awaited, ...]
     movable: tuple[Vote, ...] = ()
+    substitutes: tuple[Awaited, ...] = ()
 
     @property
     def missing(self) -> int:
@@ -83,16 +91,24 @@ class Checklist(NamedTuple):
 
 
 def build_checklist(
-    rules: Rules, votes: Sequence[Vote], delegator_by_user: Mapping[Respondent, Respondent | None], level: int
+    rules: Rules,
+    votes: Sequence[Vote],
+    delegator_by_user: Mapping[Respondent, Respondent | None],
+    level: int,
+    list_delegators: Callable[[Respondent], tuple[Respondent, ...]] = lambda _: (),
 ) -> Checklist:
     """Assign the approvals and the awaited users to the requirements of *rules*.
 
     :param delegator_by_user: The users whose answer is needed, each with the assignee whom they represent.
     :param level: The current escalation level.
+    :param list_delegators: Returns the members of groups for whom an assignee can stand in.
     """
     approvals = [vote for vote in votes if vote.approved]
-    awaited = _group_by_assignee(delegator_by_user)
-    lines = _build_lines(rules, votes, awaited)
+    awaited = tuple(
+        entry._replace(stands_in_for=list_delegators(entry.assignee))
+        for entry in _group_by_assignee(delegator_by_user)
+    )
+    lines = _build_lines(rules, seat_votes(rules, votes), awaited)
     will_add_users = any(step.people for step in rules.levels[level:])
     rejections = tuple(vote for vote in votes if not vote.approved)
     has_no_spare_user = len(approvals) + len(awaited) == needed_approvals(rules) > 1 and not rejections
@@ -109,7 +125,7 @@ def build_checklist(
 def _build_lines(rules: Rules, votes: Sequence[Vote], awaited: tuple[Awaited, ...]) -> list[Line]:
     """Return a line for each group, and one for the approvals that anyone can give."""
     approvals = [vote for vote in votes if vote.approved]
-    lines = _build_group_lines(rules.groups, approvals, awaited)
+    lines = _build_group_lines(rules, votes, awaited)
     other_approvals = [vote for vote in approvals if not any(vote in line.approvals for line in lines)]
     if other_count := needed_approvals(rules) - sum(line.required for line in lines):
         filled = count_filled_slots(rules, votes) - sum(line.filled for line in lines)
@@ -130,38 +146,86 @@ def _group_by_assignee(delegator_by_user: Mapping[Respondent, Respondent | None]
     return tuple(Awaited(assignee, tuple(users)) for assignee, users in delegates_by_assignee.items())
 
 
-def _build_group_lines(
-    groups: Sequence[GroupRule], approvals: Sequence[Vote], awaited: Sequence[Awaited]
-) -> list[Line]:
-    if not groups:
+def _build_group_lines(rules: Rules, votes: Sequence[Vote], awaited: Sequence[Awaited]) -> list[Line]:
+    if not rules.groups:
         return []
-    approvers = [vote.counts_for for vote in approvals]
-    slots = fill_slots(groups, approvers)
-    missing_after = {entry: unfilled(groups, (*approvers, entry.assignee)) for entry in awaited}
+    approvals = [vote for vote in votes if vote.approved]
+    approvers = list_seated_users(approvals)
+    slots = _choose_slots(rules.groups, approvers, [entry.assignee for entry in awaited])
     lines = []
-    for group in groups:
-        members = [user for slot_group, user in slots if slot_group is group and user is not None]
-        missing = group.required - len(members)
-        # A member of another group can also fill a slot, by taking over from a member of both.
-        candidates = tuple(
-            entry
-            for entry in awaited
-            if missing
-            and (entry.assignee.is_one_of(group.people) or missing_after[entry].get(group.name, 0) < missing)
+    for group in rules.groups:
+        members = [user for slot_group, user in slots if slot_group is group and user in approvers]
+        group_approvals = tuple(
+            vote for vote, user in zip(approvals, approvers, strict=True) if user in members
         )
-        group_approvals = tuple(vote for vote in approvals if vote.counts_for in members)
+        candidates = _list_candidates(group, awaited) if len(members) < group.required else ()
         lines.append(Line(group.name, len(members), group.required, group_approvals, candidates))
-    return [_add_movable_approvals(line, group, lines) for line, group in zip(lines, groups, strict=True)]
+    lines = _add_substitutes(lines, rules, votes, awaited)
+    # Without these, a user would look required although the other groups' members can decide alone.
+    sources = [line for line in lines if line.substitutes or 0 < line.missing < len(line.awaited)]
+    spare_votes = [vote for line in sources for vote in line.approvals]
+    for index, (line, group) in enumerate(zip(lines, rules.groups, strict=True)):
+        movable = [
+            vote
+            for vote in spare_votes
+            if vote not in line.approvals and _can_count_for(group, vote, rules, votes)
+        ]
+        if line.missing:
+            lines[index] = line._replace(movable=tuple(movable))
+    return lines
 
 
-def _add_movable_approvals(line: Line, group: GroupRule, lines: Sequence[Line]) -> Line:
-    """Without these, a user would look required although the other groups' members can decide alone."""
-    # The members of a complete group who could take over are already among the awaited users.
-    sources = [other for other in lines if other is not line and 0 < other.missing < len(other.awaited)]
-    movable = [
-        vote for other in sources for vote in other.approvals if vote.counts_for.is_one_of(group.people)
+def _choose_slots(
+    groups: Sequence[GroupRule], approvers: Sequence[Respondent], awaited_users: Sequence[Respondent]
+) -> list[tuple[GroupRule, Respondent | None]]:
+    """Place the approvers so that the awaited users can fill the remaining slots, if that is possible."""
+    slots = fill_slots(groups, approvers)
+    other_users = [user for user in awaited_users if user not in approvers]
+    empty_slots = [group.model_copy(update={"required": 1}) for group, user in slots if user is None]
+    if approvers and unfilled(empty_slots, other_users):
+        return fill_slots(
+            groups, (*approvers, *other_users)
+        )  # Later users move earlier ones, and unseat none.
+    return slots
+
+
+def _list_candidates(group: GroupRule, awaited: Sequence[Awaited]) -> tuple[Awaited, ...]:
+    """Return the awaited members of a group, with the assignees outside it who can stand in for them."""
+    outsiders = [
+        entry for entry in awaited if entry.stands_in_for and not entry.assignee.is_one_of(group.people)
     ]
-    return line._replace(movable=tuple(movable)) if line.missing else line
+    candidates = []
+    for entry in awaited:
+        if entry.assignee.is_one_of(group.people):
+            stand_ins = [other.assignee for other in outsiders if entry.assignee in other.stands_in_for]
+            candidates.append(entry._replace(delegates=(*entry.delegates, *stand_ins)))
+    return tuple(candidates)
+
+
+def _add_substitutes(
+    lines: list[Line], rules: Rules, votes: Sequence[Vote], awaited: Sequence[Awaited]
+) -> list[Line]:
+    """List with their own group the users who are needed although it is complete."""
+    listed = {user for line in lines for entry in line.awaited for user in (entry.assignee, *entry.delegates)}
+    group_rules = rules.model_copy(update={"required_approvals": 1})
+    filled_count = sum(line.filled for line in lines)
+
+    def fills_slot(entry: Awaited) -> bool:
+        approval = Vote(chosen_options=(APPROVE,), respondent=entry.assignee, delegators=entry.stands_in_for)
+        return count_filled_slots(group_rules, (*votes, approval)) > filled_count
+
+    if not any(fills_slot(entry) for entry in awaited if entry.assignee not in listed):
+        return lines
+    useful = list(filter(fills_slot, awaited))
+    return [
+        line if line.missing else line._replace(substitutes=_list_candidates(group, useful))
+        for line, group in zip(lines, rules.groups, strict=True)
+    ]
+
+
+def _can_count_for(group: GroupRule, vote: Vote, rules: Rules, votes: Sequence[Vote]) -> bool:
+    users = (vote.counts_for, *list_absent_delegators(rules, vote, votes))
+    return any(user.is_one_of(group.people) for user in users)
 
 
 def _add_surplus_approval(lines: list[Line], groups: Sequence[GroupRule], vote: Vote) -> None:
@@ -205,13 +269,28 @@ def describe_deciders(rules: Rules, collectives: Collection[Respondent] = ()) ->
         sentences = [_summarize_groups(checklist, str, _MAX_NAMES, collectives).removesuffix(".")]
     else:
         sentences = [_describe_pool(checklist.lines[0], collectives)]
+    return "; ".join([*sentences, *describe_later_deciders(rules, collectives)])
+
+
+def describe_later_deciders(rules: Rules, collectives: Collection[Respondent]) -> list[str]:
+    """Describe who can answer after each escalation step."""
+    has_unknown_members = any(user in collectives for group in rules.groups for user in group.people)
+    phrases = []
     for step in rules.levels:
-        names = _join_names([user.name for user in rules.able(step.people)], "or", _MAX_NAMES)
+        users = rules.able(step.people)
+        names = _join_names([user.name for user in users], "or", _MAX_NAMES)
+        outsiders = [user for user in users if can_only_reject(rules, user)]
+        is_certain = (
+            len(outsiders) == len(users) and not has_unknown_members and set(users).isdisjoint(collectives)
+        )
+        condition = ", but only members of a group can approve" if outsiders else ""
         if names and step.exclusive:
-            sentences.append(f"later only {names}")
+            phrases.append(f"later only {names}{condition}")
+        elif names and is_certain:
+            phrases.append(f"later {names} can also reject")
         elif names and rules.first:
-            sentences.append(f"later also {names}")
-    return "; ".join(sentences)
+            phrases.append(f"later also {names}{condition}")
+    return phrases
 
 
 def _describe_pool(line: Line, collectives: Collection[Respondent]) -> str:
@@ -248,11 +327,13 @@ class Item(NamedTuple):
 
     :param kind: ``approved``, ``rejected`` or ``pending``.
     :param label: The group and its count. It is empty for a required user.
+    :param all_names: Everyone for whom it is waiting, if *text* only counts some of them.
     """
 
     kind: str
     label: str
     text: str
+    all_names: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         return f"{self.label}: {self.text}" if self.label else self.text
@@ -260,7 +341,7 @@ class Item(NamedTuple):
 
 def list_checklist_items(checklist: Checklist, format_name: NameFormatter = str) -> list[Item]:
     """Return the long form, which also names everyone who has voted."""
-    if checklist.is_everyone_required:
+    if checklist.is_everyone_required and checklist.required <= _MAX_NAMES:
         (line,) = checklist.lines
         items = [Item("approved", "", describe_votes([vote], format_name)) for vote in line.approvals]
         for entry in line.awaited:
@@ -276,17 +357,21 @@ def list_checklist_items(checklist: Checklist, format_name: NameFormatter = str)
 
 def _describe_line(checklist: Checklist, line: Line, format_name: NameFormatter) -> Item:
     sentences = [describe_votes(line.approvals, format_name)] if line.approvals else []
-    if names := _list_awaited(line, format_name, max_names=None):
+    if names := _list_awaited(line, format_name, _MAX_NAMES):
         sentences.append(f"Waiting for {names}.")
     elif line.missing and checklist.is_restricted:
         sentences.append("No assignee can give the remaining approvals now.")
     elif line.missing:
         sentences.append("Any user with permission on the Dag can approve.")
     sentences += _describe_movable_approvals(line, format_name)
+    if substitutes := _list_names(line.substitutes, format_name):
+        sentences.append(capitalize_you(f"{_join_names(substitutes, 'or', _MAX_NAMES)} can also approve."))
+    all_names = _list_names(line.awaited, format_name)
+    folded_names = tuple(all_names) if len(all_names) > _MAX_NAMES else ()
     label = _label_line(line) if checklist.has_groups else "Approvals"
     if line.required:
         label += f" {line.filled} of {line.required}"
-    return Item("pending" if line.missing else "approved", label, " ".join(sentences))
+    return Item("pending" if line.missing else "approved", label, " ".join(sentences), folded_names)
 
 
 def describe_votes(votes: Sequence[Vote], format_name: NameFormatter = str) -> str:
@@ -301,7 +386,7 @@ def capitalize_you(sentence: str) -> str:
 
 
 def _label_line(line: Line) -> str:
-    return capitalize_first(line.group) or "Others"
+    return humanize_name(line.group) or "Others"
 
 
 def _needs_all(line: Line, collectives: Collection[Respondent]) -> bool:
@@ -310,12 +395,12 @@ def _needs_all(line: Line, collectives: Collection[Respondent]) -> bool:
 
 
 def _list_awaited(
-    line: Line, format_name: NameFormatter, max_names: int | None, collectives: Collection[Respondent] = ()
+    line: Line, format_name: NameFormatter, max_names: int, collectives: Collection[Respondent] = ()
 ) -> str:
     """Join the names with "and" if each is needed, and otherwise with "or"."""
     names_by_assignee = [_list_representatives(entry, format_name) for entry in line.awaited]
     if len(line.awaited) == 1 or not _needs_all(line, collectives):
-        return _join_names([name for names in names_by_assignee for name in names], "or", max_names)
+        return _join_names(_list_names(line.awaited, format_name), "or", max_names)
     names_by_assignee.sort(key=lambda names: YOU not in names)
     labels = [
         f"{name} (or {' or '.join(delegates)})" if delegates else name
@@ -324,13 +409,18 @@ def _list_awaited(
     return _join_names(labels, "and", max_names)
 
 
+def _list_names(awaited: Sequence[Awaited], format_name: NameFormatter) -> list[str]:
+    users = dict.fromkeys(user for entry in awaited for user in (entry.assignee, *entry.delegates))
+    return [format_name(user.name) for user in users]
+
+
 def _list_representatives(entry: Awaited, format_name: NameFormatter) -> list[str]:
     return [format_name(user.name) for user in (entry.assignee, *entry.delegates)]
 
 
-def _join_names(names: Sequence[str], conjunction: str, max_names: int | None) -> str:
+def _join_names(names: Sequence[str], conjunction: str, max_names: int) -> str:
     labels = sorted(names, key=lambda name: name != YOU)
-    if max_names is not None and len(labels) > max_names:
+    if len(labels) > max_names:
         labels = [*labels[: max_names - 1], f"{len(labels) - max_names + 1} others"]
     if len(labels) > 1:
         return f"{', '.join(labels[:-1])} {conjunction} {labels[-1]}"

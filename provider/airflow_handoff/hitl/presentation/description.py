@@ -12,6 +12,7 @@ from airflow_handoff.hitl.approvers import (
     compute_escalation_level,
     join_with_and,
     list_assignees_and_delegates,
+    list_group_delegators,
 )
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.presentation import deadlines
@@ -96,7 +97,9 @@ class Description:
         """Return the names that its texts can mention, so that a channel can look them up together."""
         users = list(self.turned_away)
         for line in self.checklist.lines if self.checklist else ():
-            users += [user for entry in line.awaited for user in (entry.assignee, *entry.delegates)]
+            awaited = (*line.awaited, *line.substitutes)
+            users += [user for entry in awaited for user in (entry.assignee, *entry.delegates)]
+            users += [vote.stands_in_for for vote in line.approvals if vote.stands_in_for]
         names = {user.name for user in users}
         names.update(name for reply in self.replies for name in (reply.name, reply.on_behalf_of) if name)
         return names | self.circumstances.earlier.list_user_names()
@@ -236,4 +239,5 @@ def _build_pending_checklist(
     if state.kind != "approval":  # Its first answer decides.
         rules = Rules(first=rules.first, levels=rules.levels)
     level = compute_escalation_level(state, now)
-    return build_checklist(rules, state.votes, map_awaited_users(state, now), level)
+    list_delegators = functools.partial(list_group_delegators, state, now=now)
+    return build_checklist(rules, state.votes, map_awaited_users(state, now), level, list_delegators)

@@ -109,7 +109,7 @@ def list_replies(answers: Sequence[Answer]) -> tuple[Reply, ...]:
     """Convert the answers or votes that users have given."""
     replies = []
     for answer in answers:
-        delegator = answer.on_behalf_of if isinstance(answer, Vote) else None
+        delegator = answer.represented if isinstance(answer, Vote) else None
         if answer.respondent is not None:
             name = answer.respondent.name
             replies.append(

@@ -17,7 +17,7 @@ from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.tables import correction
 from airflow_handoff.hitl.tables.correction import Correction, Redact
 from airflow_handoff.hitl.tables.review import Patch, Review
-from airflow_handoff.hitl.votes import list_current_votes
+from airflow_handoff.hitl.votes import list_current_votes, name_voter
 
 #: Returns how some form values differ from the requested ones.
 Compare = Callable[[Mapping[str, Any]], Iterable[Correction]]
@@ -137,6 +137,8 @@ def describe_corrections(
     lines = []
     if votes and state.table and not hidden:
         lines = _describe_row_corrections(votes[-1])
+    if lines and len(votes) == 1:  # The summary has no other changes.
+        lines = [f"{name_voter(votes[0])} changed the table."]
     for vote in votes:
         if not vote.changed.keys().isdisjoint(hidden):
             author = _format_author(Correction("changed", field="").attribute_to(vote))

@@ -300,7 +300,9 @@ def _render_outcome_page(
     if state and page["status"].kind == "pending":
         user = to_respondent(link.user, state.question.assigned_users)
         vote = state.find_vote(user)
-        page["own_vote"] = capitalize_you(describe_vote_to_voter(state, user) or "") if vote else ""
+        page["own_vote"] = (
+            capitalize_you(describe_vote_to_voter(state, user, has_checklist=True) or "") if vote else ""
+        )
         is_valid = not link.is_expired and stored_request.copy_with_vote_counted().digest == link.claim.digest
         page["may_reject"] = is_valid and vote is not None and vote.approved
     return render_page(request, "outcome.html", status, page=page, who=link.claim.user.name, by_link=True)

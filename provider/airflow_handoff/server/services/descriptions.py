@@ -203,7 +203,11 @@ def _list_recorded_replies(outcome: Outcome) -> tuple[Reply, ...]:
         voters = _VOTERS.validate_python(outcome.get("voters") or ())
     except ValidationError:
         return ()
-    return tuple(Reply(voter.name, tuple(voter.options), voter.at) for voter in voters if voter.options)
+    return tuple(
+        Reply(voter.name, tuple(voter.options), voter.at, voter.stands_in_for)
+        for voter in voters
+        if voter.options
+    )
 
 
 def _convert_outcome(outcome: Outcome, replies: tuple[Reply, ...], row_options: Sequence[str] = ()) -> Ending:

@@ -9,6 +9,7 @@ from airflow_handoff.hitl.approvers import compute_escalation_level, join_with_a
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.temporal import format_datetime
 from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.votes import can_only_reject
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users.display_names import DisplayNames
 
@@ -38,6 +39,8 @@ def _describe_escalation(
         users = [names[user.name] for user in rules.able(step.people)]
         if users and step.exclusive:
             yield f"From {time}, only {join_with_and(users)} can answer."
+        elif users and any(can_only_reject(rules, user) for user in step.people):
+            yield f"From {time}, {join_with_and(users)} can also answer, but only the groups can approve."
         elif users and rules.first:
             yield f"From {time}, {join_with_and(users)} can also answer."
         else:

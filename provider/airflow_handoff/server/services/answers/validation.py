@@ -12,7 +12,7 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries, keys
 from airflow_handoff._store import audit_log, sql
 from airflow_handoff.hitl import PATCH_FIELDS
-from airflow_handoff.hitl.approvers import list_assignees_and_delegates
+from airflow_handoff.hitl.approvers import find_early_vote, list_assignees_and_delegates
 from airflow_handoff.hitl.delivery.links import build_required_actions_url
 from airflow_handoff.hitl.intake import Intake, decide_intake
 from airflow_handoff.hitl.presentation.checklist import capitalize_you
@@ -30,7 +30,7 @@ from airflow_handoff.hitl.validation import (
 )
 from airflow_handoff.hitl.values import describe_schema_errors
 from airflow_handoff.hitl.verdict import Counted, Decision, evaluate_event
-from airflow_handoff.hitl.votes import describe_vote_to_voter
+from airflow_handoff.hitl.votes import describe_vote_to_voter, explain_unneeded_approval
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.answers import shown_question, tables
 from airflow_handoff.server.services.answers.shown_question import ShownQuestion
@@ -378,12 +378,16 @@ def _describe_earlier_vote(access: Access, closed_options: tuple[str, ...]) -> R
     delegator = access.on_behalf_of
     vote_description = None
     if state is not None:
-        vote_description = describe_vote_to_voter(state, access.respondent)
+        vote_description = describe_vote_to_voter(state, access.respondent, has_checklist=True)
         if not vote_description and delegator:
-            vote_description = describe_vote_to_voter(state, delegator)
+            vote_description = describe_vote_to_voter(state, delegator, has_checklist=True)
     if not vote_description:
-        return Restriction(on_behalf_of=delegator.name if delegator else "")
+        voter = delegator or access.respondent
+        limit = explain_unneeded_approval(state, voter, datetime.now(timezone.utc)) if state else ""
+        return Restriction(limit, on_behalf_of=delegator.name if delegator else "")
     text = capitalize_you(vote_description)
+    if state is not None and find_early_vote(state, access.respondent):
+        return Restriction(f"{text} You can still answer yourself.")
     # Until it is decided, voters may change their vote.
     if len(closed_options) != len(access.request.question.options):
         text += " You may still change your mind."

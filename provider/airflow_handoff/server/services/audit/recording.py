@@ -68,6 +68,8 @@ def build_answer_details(
         details.on_behalf_of = _to_entry_user(delegator)
     if isinstance(decision, Counted):
         details.level = decision.vote.level
+        if decision.vote.delegators:
+            details.delegators = list(map(_to_entry_user, decision.vote.delegators))
         details.changed = _mask_changed_fields(decision, state.result if state else None)
     if state is not None and state.callback is None and isinstance(decision, Accepted | Counted):
         details.recovery = _build_recovery_record(request)

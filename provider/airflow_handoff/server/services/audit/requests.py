@@ -103,7 +103,9 @@ class RecordedRequest:
                 delegators[answer.respondent.name] = answer.on_behalf_of.name if answer.on_behalf_of else None
         voters = outcome.voters or ()
         replies = tuple(
-            Reply(voter.name, tuple(voter.options), voter.at, delegators.get(voter.name))
+            Reply(
+                voter.name, tuple(voter.options), voter.at, voter.stands_in_for or delegators.get(voter.name)
+            )
             for voter in voters
             if voter.options
         )

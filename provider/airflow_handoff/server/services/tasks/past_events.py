@@ -161,6 +161,7 @@ def _convert_answer(response: Answer, details: entries.Answer) -> PastEvent:
         response.model_copy(update=updates),
         level=details.level or 0,
         on_behalf_of=_to_respondent(details.on_behalf_of) if details.on_behalf_of else None,
+        delegators=tuple(map(_to_respondent, details.delegators)),
         # Entries without a recovery record show a correction only if audit_snapshots was on.
         is_correction=bool(details.changed or details.changes or details.changes_file),
         lacks_values="params_input" in details.omitted,

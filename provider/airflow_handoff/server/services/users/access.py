@@ -13,6 +13,7 @@ from airflow_handoff.hitl.approvers import Ineligible, evaluate_eligibility, lis
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import list_closed_options
+from airflow_handoff.hitl.votes import release_early_vote
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users.identity import SignedUser, resolve_account, to_respondent
 from airflow_handoff.server.services.users.respondents import (
@@ -57,6 +58,7 @@ class Access:
         state = self.request.state
         if state is None:
             return False
+        state = release_early_vote(state, self.respondent, datetime.now(timezone.utc))
         return bool(state.find_vote(self.respondent) or state.find_vote(self.on_behalf_of or self.respondent))
 
     @property
