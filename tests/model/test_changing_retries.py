@@ -15,6 +15,7 @@ from tests.model.scenarios import APPROVAL, CALLBACK, QUORUM, TIMEOUT, Scenario
 from tests.tiers import mark_full
 
 from airflow_handoff._schema import keys
+from airflow_handoff.operators.hitl import ApprovalOperator
 from airflow_handoff.server.middleware import worker_calls
 from airflow_handoff.server.services.audit import recording
 
@@ -303,3 +304,31 @@ def test_first_attempt_asks_the_plugin_nothing_about_earlier_ones(airflow, monke
     assert len(run.received) == 1
     # The delegations replace the call that read their Variable.
     assert calls == [keys.Call.CHECKS_STARTS, keys.Call.DELEGATIONS, keys.Call.DELAYED_ANSWERS]
+
+
+class RaisingHook(ApprovalOperator):
+    def process_trigger_event_error(self, event):
+        raise RuntimeError("Ask again.")
+
+
+class CatchingSubclass(ApprovalOperator):
+    def execute_complete(self, context, event):
+        try:
+            return super().execute_complete(context, event)
+        except Exception as error:
+            raise RuntimeError("Ask again.") from error
+
+
+@pytest.mark.parametrize("operator", [RaisingHook, *mark_full(CatchingSubclass)])
+def test_subclass_that_retries_a_timeout_asks_again(airflow, operator):
+    arguments = {"response_timeout": TIMEOUT, "retries": 2, "retry_delay": timedelta(0)}
+    run = Payments(airflow, lambda: operator(task_id="ask", subject="Pay?", **arguments) >> pay("A"))
+    for try_number in (2, 3):
+        airflow.clock.shift(2 * TIMEOUT)
+        airflow.advance(run.dag_id)
+        assert (run.state("ask"), airflow.task_instance(run.dag_id, "ask").try_number) == (
+            "pending",
+            try_number,
+        )
+    run.answer("ask", "Approve")
+    assert run.paid == ["A"]

@@ -19,6 +19,7 @@ from airflow_handoff._arguments.effective import (
 from airflow_handoff._request import dagchecks
 from airflow_handoff._request.arguments import is_literal
 from airflow_handoff._request.policy import list_nested_values
+from airflow_handoff._schema import formats
 from airflow_handoff.compat.structure import MappedOperator, list_expand_inputs
 from airflow_handoff.hitl import task_rules
 from airflow_handoff.hitl.policy_fields import BRANCH
@@ -46,7 +47,7 @@ def build_record(task: Operator) -> task_rules.TaskRules:
         elif name == "distinct_from":  # The tasks that any instance names.
             values[name] = list_nested_values(value.candidates)
     rules = task_rules.build_task_rules(values, unknown, xcom_sources)
-    rules = msgspec.structs.replace(rules, item_order=_digest_item_order(task))
+    rules = _add_item_order(rules, task)
     return add_structure(rules, task, cast("Any", get_operator_class(task)).kind, operator_args)
 
 
@@ -71,17 +72,42 @@ def add_structure(
     return msgspec.structs.replace(rules, kind=kind, branch_tasks=branch_tasks)
 
 
-def _digest_item_order(task: Operator) -> str | None:
+def _add_item_order(rules: task_rules.TaskRules, task: Operator) -> task_rules.TaskRules:
+    """Return the record with the order of the literal items of a mapped task and its downstream tasks."""
+    if not _list_inputs(task):
+        return rules
+    downstream = sorted(task.get_flat_relatives(upstream=False), key=lambda other: other.task_id)
+    lists = []
+    dictionaries = []
+    for mapped_task in (task, *downstream):
+        for value in _list_inputs(mapped_task):
+            if isinstance(value, Mapping):
+                dictionaries.append((mapped_task.task_id, tuple(map(str, value))))
+            elif isinstance(value, list | tuple):
+                lists.append([_list_sortable_texts(item) for item in value])
+    if lists:
+        digest = hashlib.sha256(json.dumps(lists).encode()).hexdigest()[:16]
+        rules = msgspec.structs.replace(rules, item_order=digest)
+    if dictionaries:
+        expanded_keys = task_rules.ExpandedKeys(formats.EXPANDED_KEYS.version, tuple(dictionaries))
+        rules = msgspec.structs.replace(rules, expanded_keys=expanded_keys)
+    return rules
+
+
+def _list_inputs(task: Operator) -> list[Any]:
+    """Return what a task and its mapped task groups expand over."""
     mapped_nodes: list[object] = list(task.iter_mapped_task_groups())
     if isinstance(task, MappedOperator):
         mapped_nodes.append(task)
-    inputs = (value for node in mapped_nodes for value in list_expand_inputs(node))
-    lists = [
-        value
-        for value in inputs
-        if isinstance(value, list | tuple) and all(isinstance(item, str) for item in value)
-    ]
-    return hashlib.sha256(json.dumps(lists).encode()).hexdigest()[:16] if lists else None
+    return [value for node in mapped_nodes for value in list_expand_inputs(node)]
+
+
+def _list_sortable_texts(item: object) -> list[str]:
+    """Return the parts of an item by which Airflow's hash sorts. It takes some dictionaries for tasks."""
+    if isinstance(item, Mapping):
+        item = item.get("task_id")
+    parts = item if isinstance(item, list | tuple) else [item]
+    return [str(part) for part in parts if isinstance(part, str | int)]
 
 
 def _convert_results_to_templates(value: object) -> object:

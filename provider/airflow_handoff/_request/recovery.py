@@ -171,6 +171,11 @@ def get_timeout_options(state: RequestState, timeout: PastEvent) -> tuple[str, .
 
 def _can_repeat_timeout(runner: Runner, state: RequestState, timeout: PastEvent) -> bool:
     has_chosen = timeout.timeout_outcome != "timed_out"
+    if not has_chosen and timeout.error_name is not None and _can_raise_own_error(runner.context["task"]):
+        runner.log.info(
+            "The request timed out in try %d without a decision. Asking again.", timeout.try_number
+        )
+        return False
     if not timeout.matches_question(state):
         changed = "the question has"
     elif has_chosen and get_timeout_options(state, timeout) != timeouts.find_timeout_action(state).options:
@@ -181,6 +186,12 @@ def _can_repeat_timeout(runner: Runner, state: RequestState, timeout: PastEvent)
         "The request timed out in try %d, but %s changed since. Asking again.", timeout.try_number, changed
     )
     return False
+
+
+def _can_raise_own_error(task: Any) -> bool:
+    """Return whether a subclass can replace ``HumanTimeout``, which is never retried, to ask again."""
+    methods = (task.process_trigger_event_error, task.execute_complete)
+    return any(not method.__module__.startswith("airflow_handoff.") for method in methods)
 
 
 def _repeat_timeout(runner: Runner, state: RequestState, timeout: PastEvent) -> Any:

@@ -15,6 +15,7 @@ from sqlalchemy.orm import Session, object_session
 
 from airflow_handoff._store.records import build_iteration_column, build_map_index_column
 from airflow_handoff._store.sql import borrow_session, parse_json
+from airflow_handoff._store.stale_skips import delete_stale_skips
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 if TYPE_CHECKING:
@@ -57,6 +58,8 @@ class ChangeGuard(Protocol):
 class _Observer:
     guard: ChangeGuard
     runs: dict[tuple[Session, str, str], ChangedRun] = field(default_factory=dict)
+    #: The cleared map indexes by session, Dag, run and task, whoever clears them.
+    cleared_items: dict[tuple[Session, str, str, str], set[int]] = field(default_factory=dict)
 
 
 _OBSERVER: ContextVar[_Observer | None] = ContextVar("airflow_handoff_changes", default=None)
@@ -87,9 +90,19 @@ def observe_changes(guard: ChangeGuard) -> Iterator[None]:
 def _on_state_change(ti: TaskInstance, state: str | None, _old: object, _initiator: object) -> None:
     if state in (None, "restarting"):
         _record_change(object_session(ti), ti)
+        _record_cleared_item(ti)
     elif state == "success" and (observer := _OBSERVER.get()):
         with borrow_session(object_session(ti)):
             observer.guard.check_success(ti)
+
+
+def _record_cleared_item(ti: TaskInstance) -> None:
+    if HAS_REGIONS or (observer := _OBSERVER.get()) is None:
+        return
+    session = object_session(ti)
+    if session is not None and ti.map_index >= 0:
+        key = (session, ti.dag_id, ti.run_id, ti.task_id)
+        observer.cleared_items.setdefault(key, set()).add(ti.map_index)
 
 
 def _on_archive(ti: TaskInstance, working_set: bool | None, _old: object, _initiator: object) -> None:
@@ -170,3 +183,5 @@ def _on_commit(session: Session) -> None:
     session.flush()
     session_keys = [key for key in list(observer.runs) if key[0] is session]
     observer.guard.check_commit([observer.runs.pop(key) for key in session_keys])
+    for task_key in [key for key in list(observer.cleared_items) if key[0] is session]:
+        delete_stale_skips(*task_key, observer.cleared_items.pop(task_key))

@@ -2,6 +2,12 @@
 
 A retry builds its question and its rules again, so both may differ from what users have answered. Every
 kind of request calls :func:`assess_past_events` before a rule, a default or a recovered answer decides.
+
+For example, ada rejects "Pay 100 EUR?", and the worker dies before it counts her answer:
+
+- If the retry asks the same question, her rejection counts, and nobody is asked.
+- If it asks "Pay 90 EUR?", the request opens again. ``approve_if`` does not apply, and a timeout that would
+  approve fails the task instead, unless ada has answered again.
 """
 
 from __future__ import annotations

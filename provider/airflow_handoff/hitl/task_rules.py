@@ -38,14 +38,29 @@ RECORDED_ARGUMENTS = (
 )
 
 
+class ExpandedKeys(msgspec.Struct, frozen=True):
+    """The keys of expanded dictionaries in their order, which a database does not keep.
+
+    :param dictionaries: For each one, the task that expands over it, and its keys as text.
+    """
+
+    version: int
+    dictionaries: tuple[tuple[str, tuple[str, ...]], ...]
+
+    def list_keys(self, task_id: str) -> list[tuple[str, ...]]:
+        """Return the keys of each dictionary that a task expands over."""
+        return [keys for name, keys in self.dictionaries if name == task_id]
+
+
 class TaskRules(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The effective arguments of a HITL task, as far as the API server needs them.
 
     :param kind: The kind of request. ``None`` if a task that was stored before 0.8 does not reveal it.
     :param branch_tasks: The tasks that each name of a branch means, except for the ID of a direct downstream
         task. ``None`` if the task has no branches, or was stored before 0.8.
-    :param item_order: A digest of the literal lists of strings that the task expands over. Nothing reads it.
-        Airflow sorts such lists to compare Dags, and would otherwise store no version if their items move.
+    :param item_order: A digest of the literal lists of a mapped task and its downstream tasks. Nothing reads
+        it. Airflow sorts strings to compare Dags, and would otherwise store no version if they move.
+    :param expanded_keys: The dictionaries of the same tasks. 0.8.0 and earlier did not record them.
     :param may_have_quorum: Whether one vote may not be enough.
     :param has_choice: Whether there are known to be several options.
     :param payload_schema: The literal schema of a callback, as JSON.
@@ -57,6 +72,7 @@ class TaskRules(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     kind: str | None = None
     branch_tasks: tuple[tuple[str, tuple[str, ...]], ...] | None = None
     item_order: str | None = None
+    expanded_keys: ExpandedKeys | None = None
     approval_key: str | None = None
     fail_on_reject: bool = False
     ignore_downstream_trigger_rules: bool = False
@@ -88,6 +104,8 @@ class TaskRules(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         """
         record = json.loads(text)
         formats.TASK_RULES.check_version(record)
+        if isinstance(record, Mapping):
+            formats.EXPANDED_KEYS.check_version(record.get("expanded_keys"))
         return msgspec.convert(record, cls)
 
 

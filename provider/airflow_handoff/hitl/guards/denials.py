@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Literal, NamedTuple
 
 from airflow_handoff.hitl.guards.edits import OtherVersion
@@ -115,14 +116,49 @@ def fail_for_unmatched_items(approval: str, task_id: str) -> Denial:
     )
 
 
-def fail_for_moved_item(approval: str) -> Denial:
-    """Fail an instance whose map index was decided for another item."""
+def fail_for_missing_item(approval: str) -> Denial:
+    """Fail an instance whose item has no request, as after an edit that appends it."""
     return Denial(
         "failed",
         approval,
-        f"an edit of the Dag has moved the items of {approval}, so its answer was about another item",
+        f"{approval} is missing for this item",
+        "not_approved",
+        f"Clear one instance of {approval} without Downstream, so that Airflow adds the missing ones. Answer "
+        "the requests, and then clear this task.",
+    )
+
+
+def fail_for_moved_item(approval: str, first_tasks: Sequence[str]) -> Denial:
+    """Fail an instance whose map index was decided for another item.
+
+    :param first_tasks: The first tasks that expand over the list.
+    """
+    return Denial(
+        "failed",
+        approval,
+        f"an edit of the Dag has moved the items since {approval} asked, so its answer was about another "
+        "item",
         "edited",
-        f"Clear {approval} with Downstream, to ask again. Reject the items whose work is already done.",
+        f"Restore the list and clear this task. Or clear {_describe_asking_again(first_tasks)}",
+    )
+
+
+def fail_for_unknown_item(approval: str, first_tasks: Sequence[str]) -> Denial:
+    """Fail an instance whose item cannot be compared with the one that was decided."""
+    return Denial(
+        "failed",
+        approval,
+        f"the Dag version in which {approval} asked is no longer stored, so its answer may be about another "
+        "item",
+        "edited",
+        f"Clear {_describe_asking_again(first_tasks)}",
+    )
+
+
+def _describe_asking_again(first_tasks: Sequence[str]) -> str:
+    return (
+        f"all instances of {', '.join(first_tasks)} with Downstream to ask again, and reject the items whose "
+        "work is already done."
     )
 
 

@@ -60,21 +60,3 @@ def _has_same_input(decider: Node, old: Graph | None) -> bool:
         return False
     before = old.nodes[decider.task_id]
     return before.expand_inputs == decider.expand_inputs and before.literal_lists == decider.literal_lists
-
-
-def has_item_moved(decider: Node, map_index: int, asked_in: Graph | None) -> bool:
-    """Return whether an edit of a literal list has given a map index to another of its items.
-
-    An item that is replaced in place may be the same question in other words, so it has not moved.
-    """
-    if asked_in is None or decider.task_id not in asked_in.nodes:
-        return False
-    for old, new in zip(asked_in.nodes[decider.task_id].literal_lists, decider.literal_lists, strict=False):
-        positions = range(min(len(old), len(new)))
-        if len(decider.expand_inputs) == 1:
-            positions = positions[map_index : map_index + 1]
-        elif len(old) != len(new):  # The indexes of a cross product depend on the lengths.
-            return True
-        if any(old[n] != new[n] and (old[n] in new or new[n] in old) for n in positions):
-            return True
-    return False

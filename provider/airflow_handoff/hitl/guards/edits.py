@@ -3,6 +3,14 @@
 A plain branch, a HITL branch and a rejection all record the direct downstream tasks that they follow. Airflow
 skips every other child, also one that an edit has since put at the start of the chosen path. The guards must
 not conclude that the whole path was not chosen, and must not open a renamed path that was not.
+
+For example, ``choose`` has followed ``fetch``, and both of its paths are then edited::
+
+    before: choose >> fetch >> load                 choose >> archive
+    after:  choose >> validate >> fetch >> load     choose >> store
+
+``validate`` inherits the choice because ``fetch`` needs it, so ``load`` may run. ``store`` was not chosen. If
+every task of both paths had been renamed, the choice would be unknown for both new children.
 """
 
 from __future__ import annotations

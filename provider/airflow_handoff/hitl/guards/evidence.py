@@ -53,7 +53,7 @@ class InstanceDecision(NamedTuple):
         first keeps its records, so its state does not show this.
     :param new_paths: The children that an edit has added since. *routing* follows the inherited ones.
     :param denial: In the state ``DISPLACED``, what happens to the tasks that need it.
-    :param has_moved: Whether its map index now belongs to another item than the one that it asked about.
+    :param asked_in: The Dag version in which its request opened, if that matters and is not the current one.
     """
 
     state: str | None
@@ -62,7 +62,7 @@ class InstanceDecision(NamedTuple):
     new_paths: NewPaths = NewPaths()
     made_in: OtherVersion | None = None
     denial: Denial | None = None
-    has_moved: bool = False
+    asked_in: OtherVersion | None = None
 
     def excludes(self, graph: Graph, decider: Node, node: Node) -> bool:
         """Return whether this decision of *decider* is against a downstream task."""
@@ -97,12 +97,12 @@ def has_same_indexes(node: Node, decider: Node, items: ItemMatches) -> bool:
 def derive_decision(graph: Graph, node: Node, records: TaskRecords) -> InstanceDecision:
     """Interpret the records of an instance. Marking it as failed does not undo its decision."""
     decision = _interpret_records(graph, node, records)
-    if records.state != "skipped" and records.made_in is None and not records.has_moved:
+    if records.state != "skipped" and records.made_in is None and records.asked_in is None:
         return decision
     has_own_ending = Event.OUTCOME in records.entries or Event.MARKED_SKIPPED in records.entries
     is_passed_over = decision.state in ("skipped", NOT_ASKED) and not has_own_ending
     decision = decision._replace(
-        is_passed_over=is_passed_over, made_in=records.made_in, has_moved=records.has_moved
+        is_passed_over=is_passed_over, made_in=records.made_in, asked_in=records.asked_in
     )
     if records.made_in is None or records.routing is None or Event.MARKED_SKIPPED in records.entries:
         return decision

@@ -61,6 +61,11 @@ class Node:
         return bool(self.expand_inputs)
 
     @property
+    def has_literal_input(self) -> bool:
+        """Whether it expands over something that is not an XCom, and that an edit can therefore change."""
+        return frozenset() in self.expand_inputs
+
+    @property
     def producers(self) -> set[str]:
         """The IDs of the tasks that list its items."""
         return {name for xcoms in self.expand_inputs for name, _ in xcoms}

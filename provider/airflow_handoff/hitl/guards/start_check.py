@@ -27,6 +27,7 @@ from airflow_handoff.hitl.guards.evidence import (
 )
 from airflow_handoff.hitl.guards.graph import Graph, Node, cache_on_graph
 from airflow_handoff.hitl.guards.joins import Choices, Join, JoinCheck, find_join
+from airflow_handoff.hitl.guards.moved_items import deny_moved_item
 from airflow_handoff.hitl.guards.routing import NEED_ONE_SUCCESS, ItemMatches, count_votes_needed
 from airflow_handoff.hitl.guards.trigger_rules import ACCEPT_SKIPS, START_EARLY
 
@@ -200,9 +201,8 @@ class StartCheck:
             index: _deny_excluded(decider, node, decider_evidence.decisions[index]) for index in policies
         }
         if has_same_indexes(node, decider, decider_evidence.items):
-            for index, decision in decider_evidence.decisions.items():
-                if decision.has_moved and node.literal_lists:
-                    denials[index] = reasons.fail_for_moved_item(decider.task_id)
+            if node is self.task:  # The tasks before it may have finished before the edit.
+                denials |= self._deny_moved_items(decider, decider_evidence)
             return {index: denials.get(index) for index in decider_evidence.decisions} | {None: None}
         # If a mapped task has other indexes, any of its instances might be the excluded item.
         total = 1 if node.is_mapped else len(decider_evidence.decisions)
@@ -215,6 +215,16 @@ class StartCheck:
             return {None: reasons.fail_for_unmatched_items(decider.task_id, node.task_id)}
         # An instance whose decision is certain takes precedence, and a person's over that of a newer run.
         return {None: max(denials.values(), key=lambda denial: (denial.state, denial.cause == "excluded"))}
+
+    def _deny_moved_items(self, decider: Node, evidence: Evidence) -> dict[int, Denial]:
+        """Return the instances of the starting task that an edit has given another item."""
+        denials = {}
+        for index, decision in evidence.decisions.items():
+            if decision.asked_in is None:
+                continue
+            if denial := deny_moved_item(self.graph, decision.asked_in.graph, decider, self.task, index):
+                denials[index] = denial
+        return denials
 
     def _find_parent_denials(
         self,
@@ -266,8 +276,9 @@ class StartCheck:
                     denials[index] = get_denial(exclusion, index)
         if decider.kind == "summary":
             denials |= self._deny_outdated_summary(decider, evidence)
-        reason = "is missing for this item" if decider.is_mapped and decisions else "is missing"
-        return {**denials, None: reasons.fail_without_approval(name, reason)}
+        if decider.is_mapped:
+            return {**denials, None: reasons.fail_for_missing_item(name)}
+        return {**denials, None: reasons.fail_without_approval(name, "is missing")}
 
     def _deny_outdated_summary(self, summary: Node, evidence: Mapping[str, Evidence]) -> Denials:
         """Return the instances of a summary that are outdated, because an approval is pending again."""

@@ -23,7 +23,7 @@ class TaskRecords:
     :param xcoms: Its XComs by key. The value is ``None`` if only their existence matters.
     :param entries: The details of its audit log entries, by event.
     :param made_in: The Dag version in which it finished, if that matters and is not the current one.
-    :param has_moved: Whether its map index has belonged to another item of a literal list since it asked.
+    :param asked_in: The Dag version in which its request opened, if that matters and is not the current one.
     """
 
     state: str | None
@@ -35,7 +35,7 @@ class TaskRecords:
     xcoms: dict[str, Any] = field(default_factory=dict)
     entries: dict[str, Details] = field(default_factory=dict)
     made_in: OtherVersion | None = None
-    has_moved: bool = False
+    asked_in: OtherVersion | None = None
 
     @property
     def outcomes(self) -> list[Any]:

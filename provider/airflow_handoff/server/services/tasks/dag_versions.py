@@ -7,6 +7,7 @@ task that had no state when the Dag was edited, and a clear on the latest versio
 from __future__ import annotations
 
 import bisect
+import itertools
 from collections.abc import Iterator
 from datetime import datetime
 
@@ -48,6 +49,17 @@ class RunVersions:
         fitting = (version for version in candidates if _has_children(version.graph, task_id, followed))
         version = next(fitting, candidates[0]) if followed else candidates[0]
         return None if version.version_id == str(self.current.version_id) else version
+
+    def find_starting_version(self, task_id: str, ending: Ending) -> OtherVersion | None:
+        """Return the version in which an instance first started, or ``None`` for the current one."""
+        version = self.find_other_version(task_id, ending._replace(at=ending.started_at))
+        if version is None or version.version_id == str(ending.version_id):
+            return version
+        # A cleanup keeps an older version that another run still uses, which must not pass for this one.
+        for stored, following in itertools.pairwise(self._versions):
+            if stored.version_id == version.version_id and following.number > stored.number + 1:
+                return OtherVersion(None, None)
+        return version
 
     def infer_ending(self, run_after: datetime | None) -> Ending | None:
         """Return an ending in the current version if no task of the run can have started in another."""

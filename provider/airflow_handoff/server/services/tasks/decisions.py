@@ -71,6 +71,7 @@ def _read_evidence(check: StartCheck, versions: RunVersions, record: RequestReco
         versions,
         _may_be_marked,
         record.run_after,
+        literal_index=record.map_index if check.task.has_literal_input else None,
     )
     derived_items = {}
     for decider in mapped_deciders:
@@ -143,8 +144,12 @@ def _read_records(
     versions: RunVersions,
     may_be_marked: Callable[[TaskRecords], bool],
     run_after: datetime | None = None,
+    literal_index: int | None = None,
 ) -> dict[str, dict[int, TaskRecords]]:
-    """Read the records of each instance, by task and map index."""
+    """Read the records of each instance, by task and map index.
+
+    :param literal_index: The map index of the starting task, if an edit can give it another item.
+    """
     attempts = instances.read_attempts(versions.infer_ending(run_after))
     records_by_instance = {(task_id, index): TaskRecords(**fields) for task_id, index, _, fields in attempts}
     for task_id, index, key, value in instances.read_decision_xcoms():
@@ -157,29 +162,29 @@ def _read_records(
                 records_by_instance[task_id, index].entries[event] = details
     by_task: dict[str, dict[int, TaskRecords]] = {}
     for task_id, index, ending, _ in attempts:
-        instance_records = _add_versions(
-            versions, task_id, index, ending, records_by_instance[task_id, index]
-        )
-        by_task.setdefault(task_id, {})[index] = instance_records
+        records = _add_choice_version(versions, task_id, ending, records_by_instance[task_id, index])
+        if index == literal_index:
+            records = _add_question_version(versions, task_id, ending, records)
+        by_task.setdefault(task_id, {})[index] = records
     return by_task
 
 
-def _add_versions(
-    versions: RunVersions, task_id: str, index: int, ending: starts.Ending, records: TaskRecords
+def _add_choice_version(
+    versions: RunVersions, task_id: str, ending: starts.Ending, records: TaskRecords
 ) -> TaskRecords:
-    """Add what an edit of the Dag means for the records of an instance."""
     # A plain approval means the same in every version, as long as its item does.
-    has_choice = records.routing is not None or records.state == "skipped"
-    if has_choice and (
-        made_in := versions.find_other_version(task_id, ending, records.followed or frozenset())
-    ):
-        records = replace(records, made_in=made_in)
-    node = versions.graph.nodes[task_id]
-    if node.kind == "decision" and node.literal_lists and records.state == "success" and ending.started_at:
-        asked_in = versions.find_other_version(task_id, ending._replace(at=ending.started_at))
-        if asked_in and edited_items.has_item_moved(node, index, asked_in.graph):
-            records = replace(records, has_moved=True)
-    return records
+    if records.routing is None and records.state != "skipped":
+        return records
+    made_in = versions.find_other_version(task_id, ending, records.followed or frozenset())
+    return replace(records, made_in=made_in) if made_in else records
+
+
+def _add_question_version(
+    versions: RunVersions, task_id: str, ending: starts.Ending, records: TaskRecords
+) -> TaskRecords:
+    if versions.graph.nodes[task_id].kind != "decision" or records.state != "success":
+        return records
+    return replace(records, asked_in=versions.find_starting_version(task_id, ending))
 
 
 def read_recorded_items(

@@ -1,6 +1,10 @@
 """Turn a skip that only an edit of the Dag causes into a failure, which users notice.
 
 Nothing here lets a task start. It can therefore go by the states of tasks, although users can set them.
+
+For example, ``ask`` is rejected in ``ask >> pay >> report >> send``, and ``report`` succeeds because its
+trigger rule is ``all_done``. An edit changes that to ``all_success``, so the start check would now skip
+``send``. The rejection did not stop ``report`` in its own version, so ``send`` fails with a remedy instead.
 """
 
 from __future__ import annotations

@@ -1,0 +1,103 @@
+"""An answer stays with its item when a literal list is edited, and a clear undoes it."""
+
+from __future__ import annotations
+
+import pytest
+from airflow.models import DagRun, TaskInstance
+from airflow.models.dag_version import DagVersion
+from airflow.utils.session import create_session
+from dev.payments import Payments
+from sqlalchemy import delete, update
+from tests.model.generated.edits.items import FORMS, ItemHistory, ItemPlan, build_regions
+from tests.tiers import mark_full
+
+from airflow_handoff._store import dags
+
+BEFORE, SORTED = ("us", "eu"), ("eu", "us")
+
+
+def answer_all(run, *options):
+    for index, option in enumerate(options):
+        run.answer("ask", option, index=index)
+
+
+@pytest.mark.parametrize(
+    "form", ["dictionary", *mark_full(*(form for form in FORMS if form != "dictionary"))]
+)
+def test_rejected_item_does_not_run_after_its_list_is_sorted_and_reworded(airflow, form):
+    run = Payments(airflow, build_regions(form, BEFORE))
+    run.deploy(build_regions(form, SORTED, "Release"))
+    answer_all(run, "Approve", "Reject")
+    assert (run.paid, run.state("pay", 0)) == ([], "failed")
+    assert "Restore the list" in run.note("pay/0")
+
+
+@pytest.mark.full
+def test_sorting_after_the_work_stops_no_later_task(airflow):
+    history = ItemHistory(airflow, ItemPlan(0, 0, "list", BEFORE, BEFORE, ("answer_all", "sort")))
+    history.play()
+    assert history.run.state("announce") == "success"
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("form", ["group", "prepared"])
+def test_note_says_to_prepare_the_question_again(airflow, form):
+    run = Payments(airflow, build_regions(form, BEFORE))
+    run.deploy(build_regions(form, SORTED))
+    answer_all(run, "Approve", "Reject")
+    assert "of prepare with Downstream" in run.note("pay/0")
+    run.clear("prepare", include_downstream=True)
+    answer_all(run, "Reject", "Approve")
+    assert run.paid == ["us"]
+
+
+def delete_version(run, version_id):
+    """Do what ``airflow db clean`` can do once the run has moved on to the latest version."""
+    latest_id = dags.read_latest_version(run.dag_id)
+    with create_session() as session:
+        session.execute(update(TaskInstance).filter_by(dag_id=run.dag_id).values(dag_version_id=latest_id))
+        session.execute(update(DagRun).filter_by(dag_id=run.dag_id).values(created_dag_version_id=None))
+        session.execute(delete(DagVersion).filter_by(id=version_id))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("keeps_older_version", [False, True])
+def test_work_fails_if_the_version_that_asked_was_deleted(airflow, keeps_older_version):
+    run = Payments(airflow, build_regions("list", SORTED if keeps_older_version else BEFORE))
+    if keeps_older_version:
+        run.deploy(build_regions("list", BEFORE))
+        run.clear("ask", run_on_latest_version=True)
+    asked_in = dags.read_latest_version(run.dag_id)
+    run.deploy(build_regions("list", SORTED))
+    delete_version(run, asked_in)
+    answer_all(run, "Approve", "Reject")
+    assert (run.paid, "no longer stored" in run.note("pay/0")) == ([], True)
+    run.clear("ask", include_downstream=True)
+    answer_all(run, "Reject", "Approve")
+    assert run.paid == ["us"]
+
+
+@pytest.mark.full
+def test_appended_item_runs_after_its_note_is_followed(airflow):
+    run = Payments(airflow, build_regions("list", BEFORE))
+    run.deploy(build_regions("list", (*BEFORE, "ap")))
+    answer_all(run, "Approve", "Reject")
+    assert "Clear one instance of ask" in run.note("pay/2")
+    run.clear(["ask", 1])
+    run.answer("ask", "Reject", index=1)
+    run.answer("ask", "Approve", index=2)
+    run.clear(["pay", 2])
+    assert run.paid == ["us", "ap"]
+
+
+@pytest.mark.compat
+@pytest.mark.sql
+@pytest.mark.parametrize(
+    ("form", "user"), [("list", "bob"), pytest.param("group", "olaf", marks=pytest.mark.full)]
+)
+def test_rejected_item_runs_after_it_is_cleared_and_approved(airflow, form, user):
+    run = Payments(airflow, build_regions(form, BEFORE))
+    answer_all(run, "Reject", "Reject")
+    run.clear(["ask", 1], "pay", user=user).raise_for_status()
+    run.answer("ask", "Approve", index=1)
+    assert (run.paid, run.state("pay", 0)) == (["eu"], "skipped")
