@@ -61,7 +61,7 @@ def test_bulk_answer_leaves_out_a_request_that_another_user_has_rejected(airflow
     detail = run.airflow.call("ada", "GET", f"{run.api}/requests/review").json()
     assert detail["description"]["text"] == "Waiting for ada and cleo, 0 of 2. bob rejected."
     page = run.airflow.call("bob", "GET", run.url).text
-    assert "You rejected; one more rejection would decide." in page
+    assert "You rejected. You may still change your mind." in page
 
 
 def test_user_who_was_turned_away_is_asked_once_and_stops_only_the_bulk_answers_of_others(airflow):

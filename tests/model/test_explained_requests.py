@@ -122,10 +122,14 @@ def parse_approvers(sentence, *, is_escalated):
         lines = [(int(count[0]) if count else len(users) if " and " in quorum else 1, users)]
     has_open_line = " 0 of " not in quorum or "Others" in quorum
     voters = set().union(*(users for _, users in lines))
-    voters.update(*(read_users(addition) for addition in additions if addition.endswith("can also reject")))
-    for addition in additions:
+    for addition in sorted(
+        additions, key=lambda text: (text == "not the requester", text.startswith("later"))
+    ):
         if addition == "not the requester":
             voters.discard(REQUESTER)
+        elif addition.endswith("can also reject"):
+            if is_escalated or not addition.startswith("later"):
+                voters |= read_users(addition)
         elif is_escalated and addition.startswith("later"):
             voters = read_users(addition) | (voters if addition.startswith("later also") else set())
             if has_open_line:

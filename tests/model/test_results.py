@@ -260,7 +260,7 @@ def test_the_total_follows_each_correction(airflow):
     assert "Total\t 2.501,00" in run.page(**{"accept-language": "de"})
     old_link = run.link("bob")
     run.submit(run.url, "ada", field_2_0_1="3")
-    assert ("being validated" in run.page(), "You approved;" in run.page()) == (True, False)
+    assert ("being validated" in run.page(), "You approved. You may" in run.page()) == (True, False)
     assert "2,501.00" not in run.page("bob")
     airflow.advance(run.dag_id)
     for text in (run.page("bob"), *run.email("bob"), run.row()["body"]):

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
+from itertools import product
 from typing import NamedTuple
 
 from tests.model.generated.plans import APPROVALS, CALLBACK
@@ -83,11 +84,12 @@ def assignees(node):
 
 
 class Vote(NamedTuple):
-    """The vote of *user* in the quorum slot of an assignee."""
+    """The vote of *user* in the quorum slot of an assignee. It can also count for one of its *delegators*."""
 
     slot: str
     user: str
     yes: bool
+    delegators: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -241,6 +243,11 @@ class Request:
 
     def _count(self, state, vote, quantity, context):
         arguments = self.node.arguments
+        if "groups" in arguments and vote.yes and vote.slot == vote.user:
+            delegators = {slot for slot, delegate in context.represents if delegate == vote.user}
+            objectors = {other.slot for other in state.votes if not other.yes}
+            eligible = self._assignees(state, context) - context.excluded - objectors
+            vote = vote._replace(delegators=tuple(sorted(delegators & eligible)))
         votes = {other for other in state.votes if other.slot != vote.slot and other.user != vote.user}
         if quantity not in (None, state.quantity) and (vote.yes or self.node.kind not in APPROVALS):
             state, votes = replace(state, quantity=quantity), set()
@@ -262,7 +269,9 @@ class Request:
     def _has_quorum(self, state, context):
         approved = {vote.slot for vote in state.votes if vote.yes}
         if "groups" in self.node.arguments:
-            return _groups_filled(approved) == len(GROUPS)
+            taken = {vote.slot for vote in state.votes} | context.excluded
+            choices = [{vote.slot, *set(vote.delegators) - taken} for vote in state.votes if vote.yes]
+            return any(_groups_filled(set(users)) == len(GROUPS) for users in product(*choices))
         needed = self.node.arguments.get("required_approvals", 1)
         return len(approved) >= (
             len(set(assignees(self.node)) - context.excluded) if needed == "all" else needed

@@ -18,6 +18,7 @@ from airflow_handoff.operators.hitl import (
     ApprovalOperator,
     ApprovalPolicy,
     ApprovalSummaryOperator,
+    EscalationStep,
     Group,
     HITLBranchOperator,
     HITLOperator,
@@ -203,6 +204,13 @@ MISTAKES = [
     (
         "comma-in-assignee",
         lambda fixed: ask(groups=[Group(name="legal", users="ada" if fixed else "ada,bob")]),
+    ),
+    (
+        "escalation-outside-groups",
+        lambda fixed: ask(
+            groups=[Group(name="finance", users=["ada", "dan"] if fixed else "ada")],
+            escalation=EscalationStep(after=HOUR, users="dan"),
+        ),
     ),
     ("silent-reminder", lambda fixed: ask(remind_after=HOUR, notifiers=[print] * fixed)),
     ("notifier-class", lambda fixed: ask(notifiers=RequestMail() if fixed else RequestMail)),

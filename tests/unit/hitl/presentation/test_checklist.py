@@ -89,8 +89,11 @@ def test_role_is_not_taken_for_a_required_user():
             OVERLAPPING,
             {"ada": "Approve"},
             "bob otto",
-            "A 1 of 1. B 0 of 1: bob or otto.",
-            ["A 1 of 1: ada approved.", "B 0 of 1: Waiting for bob or otto."],
+            "A 1 of 1. B 0 of 1: otto. The approval by ada can count for B instead.",
+            [
+                "A 1 of 1: ada approved. bob can also approve.",
+                "B 0 of 1: Waiting for otto. The approval by ada can count for B instead.",
+            ],
         ),
         (
             PAYMENT.model_copy(update={"required_approvals": 4}),

@@ -359,7 +359,7 @@ async def test_link_shows_own_vote(api: Api, dag_id: str) -> None:
     assert sent.status_code == 200, sent.text
     rows.count_vote(dag_id, "run", "ask")
     page = await api.call("GET", link, user=None)
-    reported = r"You approved; one more is needed\."
+    reported = r"You approved\."
     assert re.search(reported + " You may still change your mind", page.text)
     again = await send(api, "/handoff/link", {**form_of(page), "option": "Approve"}, user=None)
     assert again.status_code == 409
@@ -468,7 +468,7 @@ async def test_earlier_approvers_see_a_correction_and_vote_again(api: Api, dag_i
     shut = r"<button [^>]*disabled[^>]*>Approve"
     for before, amount, said in (
         (None, "300", "alice changed Amount: 500 → 300"),
-        (r"You approved; two more are needed\.", "200", "500 → 200"),
+        (r"You approved\. You may", "200", "500 → 200"),
     ):
         page = await api.call("GET", address(dag_id), cookie=True, user="alice")
         assert bool(re.search(before or "You approved", page.text)) is bool(before)
