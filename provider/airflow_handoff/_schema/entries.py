@@ -233,6 +233,7 @@ class Answer(Decision, Receipt):
     :param delegators: The members of groups for whom this assignee's own approval may stand in.
     :param changed: For a vote, the old and new value of each corrected form field.
     :param changes: The corrections, cell by cell. If there are many, they are in *changes_file*.
+    :param threads: The Slack message that shows the request at each address, which a retry must update.
     :param expects_outcome: Whether the task records how the request ends.
     :param responded_at: The time that the answer has in its vote. The entry itself is slightly later.
     """
@@ -247,6 +248,7 @@ class Answer(Decision, Receipt):
     changed: dict[str, Any] | None = None
     changes: list[ChangedValue] = Field(default_factory=list)
     changes_file: StoredFile | None = None
+    threads: dict[str, str] = Field(default_factory=dict)
     expects_outcome: bool = False
     arrived_at: Annotated[
         AwareDatetime | None,

@@ -117,7 +117,9 @@ def read_slack(run):
         block for block in run.airflow.slack.message(run.channel)["blocks"] if "text" in block
     )
     text = "\n".join(block["text"]["text"] for block in sections)
-    return Reading(sections[0]["text"]["text"], f"{header['text']['text']}\n{text}", kind="message")
+    return Reading(
+        sections[0]["text"]["text"] if sections else "", f"{header['text']['text']}\n{text}", kind="message"
+    )
 
 
 def read_channels(run, cli, story):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from typing import Any
 from uuid import UUID
@@ -95,3 +96,8 @@ def build_section(text: str) -> dict[str, Any]:
 def escaped(text: str) -> str:
     """Escape Slack's control characters."""
     return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
+
+
+def is_thread_id(thread: str) -> bool:
+    """Return whether one of a request's threads is a Slack message, whose ID ends with its timestamp."""
+    return re.search(r"\|.+\d\.\d+\Z", thread) is not None

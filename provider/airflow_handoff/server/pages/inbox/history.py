@@ -36,7 +36,7 @@ from airflow_handoff.server.services.audit.requests import RecordedRequest
 from airflow_handoff.server.services.audit.snapshots import from_stored_file
 from airflow_handoff.server.services.descriptions import read_description, read_final_table
 from airflow_handoff.server.services.lists.runs import read_outcomes
-from airflow_handoff.server.services.request import StoredRequest
+from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.users.display_names import DisplayNames
 
 if TYPE_CHECKING:
@@ -91,7 +91,7 @@ def render_record_page(request: Request, task_key: TaskKey, user: BaseUser) -> R
     if not (recorded_requests := history.read_recorded_requests(user, task_key)):
         raise ApiError(404, f"There is no record of {task_key}. Its Dag run may have been deleted.")
     current_record = records.read_request(*task_key)
-    if current_record and current_record.state in (*records.SUSPENDED_STATES, "up_for_retry"):
+    if current_record and _will_continue(current_record):
         pending_ids = {attempt.id for attempt in attempts.read_attempts(current_record).current}
         recorded_requests = [recorded for recorded in recorded_requests if recorded.ti_id not in pending_ids]
     restricted_user = None
@@ -117,6 +117,12 @@ def render_record_page(request: Request, task_key: TaskKey, user: BaseUser) -> R
         deleted=not records.read_runs(task_key.run_id, task_key.dag_id),
         withheld=restricted_user is not None,
     )
+
+
+def _will_continue(record: RequestRecord) -> bool:
+    """Return whether a task's current request is pending, or waits for a retry."""
+    request = StoredRequest.from_record_ignoring_errors(record)
+    return request.is_pending or request.status is RequestStatus.NOT_ASKED
 
 
 def _summarize_request(closed: ClosedRequest, names: DisplayNames) -> dict[str, Any]:

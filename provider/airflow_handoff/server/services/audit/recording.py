@@ -18,6 +18,7 @@ from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.compat import settings
 from airflow_handoff.hitl import replay
 from airflow_handoff.hitl.approvers import Eligible, evaluate_eligibility
+from airflow_handoff.hitl.delivery.slack import is_thread_id
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.question import COMMENT, REJECT, Question, Respondent, drop_comment, extract_comment
 from airflow_handoff.hitl.state import RequestState, ShownResult
@@ -31,6 +32,8 @@ if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser, Log
 
 _MAX_ENTRIES = 5_000
+#: More could displace the question from an entry on MySQL.
+_MAX_THREADS = 50
 C = TypeVar("C", bound=entries.Closing)
 
 
@@ -62,6 +65,8 @@ def build_answer_details(
         details = details.model_copy(
             update={name: getattr(submission.receipt, name) for name in submission.receipt.model_fields_set}
         )
+    if state is not None and (threads := _select_slack_threads(state)):
+        details.threads = threads
     if is_delayed:  # It can be saved after the deadline, so an auditor also needs its arrival.
         details.arrived_at = submission.arrived_at
     if delegator := _find_delegator(state, user, decision):
@@ -82,6 +87,12 @@ def build_answer_details(
         details, request.record, _build_snapshot_if_enabled(request, request.question, normalized_values)
     )
     return details
+
+
+def _select_slack_threads(state: RequestState) -> dict[str, str]:
+    """Leave out the threads of emails, which cannot be edited."""
+    threads = [(address, thread) for address, thread in state.threads.items() if is_thread_id(thread)]
+    return dict(threads[:_MAX_THREADS])
 
 
 def _build_recovery_record(request: StoredRequest) -> entries.Recovery:

@@ -87,12 +87,16 @@ def read_last_reset_time(task_key: TaskKey, record: RequestRecord | None) -> dat
 
 
 def read_notification_threads(record: RequestRecord) -> list[Any]:
-    """Return the notification threads of the previous attempt, if it was cleared while pending."""
-    all_attempts = attempts.read_attempts(record).all
-    if len(all_attempts) < 2:
+    """Return the notification threads of a request that was cleared while pending, or is being retried."""
+    task_attempts = attempts.read_attempts(record)
+    if len(task_attempts.all) < 2:
         return []
-    state = RequestState.from_kwargs(all_attempts[-2].next_kwargs)
-    return list(state.threads.items()) if state else []
+    if state := RequestState.from_kwargs(task_attempts.all[-2].next_kwargs):
+        return list(state.threads.items())
+    # A failed attempt may have lost its state.
+    log_entries = read_attempt_entries(record, Event.ANSWER, from_attempts=task_attempts.current)
+    answers = audit_log.filter_by_kind(log_entries, entries.Answer)
+    return list(answers[-1].details.threads.items()) if answers else []
 
 
 def read_last_opening(record: RequestRecord) -> LastOpening | None:
