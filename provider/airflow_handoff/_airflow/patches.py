@@ -16,6 +16,7 @@ from airflow_handoff._airflow.supervisor.probe import STATE_BACKEND_API, SUPERVI
 from airflow_handoff.compat.versions import (
     HAS_COORDINATORS,
     HAS_NATIVE_DAGS,
+    HAS_REGIONS,
     HAS_RESCHEDULE_FOR_ALL_TASKS,
     HAS_SDK_SERDE,
 )
@@ -108,6 +109,18 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             setting="guard_partial_clears",
             routes=(f"POST {DAG}/clearTaskInstances", f"POST {RUN}/clear"),
             requires=("airflow.models.taskinstance:TaskInstance.state",),
+            reach="shared",
+        ),
+        Patch(
+            "stale-skips",
+            ("_store.stale_skips", "_store.task_changes"),
+            "Looks up Handoff's records of cleared mapped task instances. If one has a record, its XCom "
+            "`skipmixin_key` is deleted.",
+            "Lets the work of a rejected item run after it is cleared and approved.",
+            versions="3.1 to 3.3",
+            is_applicable=lambda: not HAS_REGIONS,
+            setting="guards",
+            requires=("airflow.models.xcom:XComModel.map_index",),
             reach="shared",
         ),
         Patch(
