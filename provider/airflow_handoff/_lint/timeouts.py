@@ -7,6 +7,7 @@ from datetime import timedelta
 from airflow_handoff._lint.tasks import RequestTask
 from airflow_handoff._request.arguments import is_literal, parse_relative_timeout, to_string_list
 from airflow_handoff.compat.structure import MappedOperator
+from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.question import REJECT
 from airflow_handoff.hitl.timeouts import TimeoutAction, decide_timeout_action
 
@@ -23,7 +24,10 @@ def has_deadline(request: RequestTask) -> bool:
 def read_duration(request: RequestTask) -> timedelta | None:
     """Return ``response_timeout`` if it is a literal duration."""
     timeout = request.read_question_argument("response_timeout")
-    return parse_relative_timeout(timeout) if is_literal(timeout) else None
+    try:
+        return parse_relative_timeout(timeout) if is_literal(timeout) else None
+    except InvalidQuestion:  # Another check reports it.
+        return None
 
 
 def is_cut_short_by_run(request: RequestTask) -> bool:

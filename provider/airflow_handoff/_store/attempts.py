@@ -89,6 +89,8 @@ def read_attempt_ids_by_request(records: Sequence[RequestRecord]) -> dict[str, l
     for record in records:
         requests: list[list[str]] = []
         remaining: Sequence[Attempt] = attempts_by_id.get(record.ti_id, ())
+        if remaining and record.state == "up_for_retry" and not HAS_REGIONS:  # It has no number yet.
+            remaining = [*remaining[:-1], replace(remaining[-1], try_number=record.try_number + 1)]
         while remaining:
             attempts = _split_at_last_clear(record, remaining)
             requests.insert(0, [attempt.id for attempt in attempts.current])

@@ -188,6 +188,7 @@ def find_disagreements(reading, story):
 def _normalize(text, reader):
     """Reduce each name to the username."""
     text = re.sub(r" example(?: \(\w+\))?", "", text.lower())
+    text = text.replace("answer: approve by", "approved by").replace("answer: reject by", "rejected by")
     text = re.sub(r"\((for \w+)\)", r"\1", text)
     return re.sub(r"\byou\b(?! triggered)", reader or "you", text)
 

@@ -92,7 +92,7 @@ def render_record_page(request: Request, task_key: TaskKey, user: BaseUser) -> R
         raise ApiError(404, f"There is no record of {task_key}. Its Dag run may have been deleted.")
     current_record = records.read_request(*task_key)
     if current_record and _will_continue(current_record):
-        pending_ids = {attempt.id for attempt in attempts.read_attempts(current_record).current}
+        pending_ids = attempts.read_attempt_ids_by_request([current_record])[current_record.ti_id][-1]
         recorded_requests = [recorded for recorded in recorded_requests if recorded.ti_id not in pending_ids]
     restricted_user = None
     if not apiserver.may_access(user, "GET", "AUDIT_LOG", task_key.dag_id):
