@@ -19,6 +19,7 @@ from airflow_handoff.hitl.presentation.description import Circumstances, Descrip
 from airflow_handoff.hitl.presentation.result import remove_result_from_body, upgrade_row_body
 from airflow_handoff.hitl.presentation.status import Ending, Reply, list_replies
 from airflow_handoff.hitl.question import APPROVE, Question, Respondent, Vote
+from airflow_handoff.hitl.seating import seat_votes
 from airflow_handoff.hitl.state import ShownResult, ShownTable
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.hitl.verdict import Approved, Counted, Rejected
@@ -183,7 +184,8 @@ def _build_answered_ending(
     if row.responded_by is None:
         return Ending("answered", chosen_options=row.chosen_options, timedout=True)
     if outcome is None and isinstance(decision := request.decision_in_row, Counted):
-        replies = list_replies(decision.votes)
+        rules = request.state.policy if request.state and isinstance(decision, Approved) else None
+        replies = list_replies(seat_votes(rules, decision.votes) if rules else decision.votes)
         if isinstance(decision, Approved | Rejected):
             return Ending("approved" if isinstance(decision, Approved) else "rejected", replies)
         return _read_unrecorded_ending(request)._replace(replies=replies)
