@@ -30,6 +30,12 @@ _NON_AMOUNT_WORDS = frozenset(
 )
 _CURRENCY_WORDS = frozenset(
     {"currency", "ccy", "curr", "cur", "währung", "wahrung", "waehrung", "devise", "moneda", "valuta"}
+    | {"monnaie", "divisa", "moeda", "munteenheid", "waluta", "pénznem", "penznem", "deviza", "devizanem"}
+    | {"döviz", "doviz", "νόμισμα", "νομισμα", "валюта", "валюты", "waluty"}
+)
+#: The term in the other languages of the Airflow UI, in which it is not one separate word of letters.
+_CURRENCY_TERMS = re.compile(
+    "币种|币别|货币|幣種|幣別|貨幣|通貨|통화|화폐|สกุลเงิน|मुद्रा|מטבע|العملة|عملة|para[ _]?birimi", re.IGNORECASE
 )
 _UNIT_WORDS = frozenset({"unit", "uom"})
 #: Text such as a postal code, which would lose its leading zero as a number.
@@ -227,6 +233,7 @@ class _Planner:
 
 def _split_words(name: str) -> set[str]:
     spaced = re.sub(r"(?<=[a-z0-9])(?=[A-Z])", " ", name).replace("%", " percent ")
+    spaced = _CURRENCY_TERMS.sub(" currency ", spaced)
     return set(re.findall(r"[^\W\d_]+", spaced.lower()))
 
 

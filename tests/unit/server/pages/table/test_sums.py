@@ -213,3 +213,16 @@ def test_sums_in_one_currency_have_equal_decimal_places():
     del columns["gross_amount"]
     corrected = summed(columns, patch=Patch({"2": {"net_amount": 9.99}}))
     assert corrected == {"Net amount": ["75,000.00 EUR", "9.99 USD"]}
+
+
+@pytest.mark.parametrize(
+    "names",
+    [
+        ("币种", "结算币种", "幣別", "通貨コード", "통화", "สกุลเงิน", "मुद्रा", "מטבע", "العملة"),
+        ("Para Birimi", "PARA_BİRİMİ", "Moeda", "Waluta", "Pénznem", "Νόμισμα", "Валюта"),
+    ],
+)
+def test_currency_column_is_recognized_in_the_languages_of_airflow(names):
+    for name in names:
+        sums = summed({"amount": [1, 2, 4], name: ["人民币", "美元", "人民币"]})["Amount"]
+        assert sorted(text.split()[0] for text in sums) == ["2", "5"], name
