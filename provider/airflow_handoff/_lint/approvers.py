@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from datetime import timedelta
 from typing import Any
 
@@ -27,7 +27,7 @@ def describe_approvers(request: RequestTask) -> str:
 
 
 def _describe_quorum(request: RequestTask) -> str:
-    if _has_unknown_groups(request):
+    if _has_unknown_groups(request) or _may_omit_assignees(request):
         return f"who answers {UNKNOWN}"
     rules, collectives = _build_rules(request)
     required = request.arguments.get("required_approvals")
@@ -48,6 +48,15 @@ def _has_unknown_groups(request: RequestTask) -> bool:
     groups = request.list_policy_entries("groups")
     has_unknown_count = not is_literal([[group["name"], group["required"]] for group in groups])
     return has_unknown_count or isinstance(request.arguments.get("groups"), Expanded)
+
+
+def _may_omit_assignees(request: RequestTask) -> bool:
+    """Return whether ``expand_kwargs`` may or may not pass ``assigned_users`` to an instance."""
+    users = request.arguments.get("assigned_users")
+    if not isinstance(users, Expanded) or users.expand_input is None:
+        return False
+    instances = users.expand_input if isinstance(users.expand_input, list | tuple) else [users.expand_input]
+    return not all(isinstance(instance, Mapping) and "assigned_users" in instance for instance in instances)
 
 
 def find_escalations_outside_groups(request: RequestTask) -> Problems:

@@ -170,6 +170,22 @@ EXPLANATIONS = [
     (lambda: task.approval(task_id="ask")(lambda: build_question())(), "users that the run computes"),
     (lambda: Assigning.partial(task_id="ask").expand(subject=["Pay?"]), "users that the run computes"),
     (lambda: Assigning.partial(task_id="ask").expand(subject=["Pay?"]), "No answer in time"),
+    (
+        lambda: standard_hitl.ApprovalOperator.partial(task_id="ask").expand_kwargs(step("cards")),
+        "ask: who answers depends on the run",
+    ),
+    (
+        lambda: ApprovalOperator.partial(task_id="ask", subject="Pay?").expand_kwargs(
+            [{"assigned_users": "ada"}, {}]
+        ),
+        "ask: who answers depends on the run",
+    ),
+    (
+        lambda: ask(
+            groups=[Group(name="finance", users="ada")], escalation=EscalationStep(after=HOUR, users="dan")
+        ),
+        "Finance 0 of 1: ada; later dan can also reject",
+    ),
     (add_inherited_timeout, "No answer in 1 h chooses Approve"),
     (lambda: ask(response_timeout=timedelta(0)), "No answer keeps waiting"),
     (lambda: ask(response_timeout=HOUR, retries=1), "No answer in 1 h fails"),
