@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._lint.approvers import UNKNOWN, describe_approvers
+from airflow_handoff._lint.code import summarize_code
 from airflow_handoff._lint.prediction import Prediction
-from airflow_handoff._lint.tasks import RequestTask
+from airflow_handoff._lint.tasks import RequestTask, is_request
 from airflow_handoff._lint.timeouts import has_deadline, is_cut_short_by_run, read_duration
 from airflow_handoff._request import arguments, conditions
 from airflow_handoff._text import abbreviate_names
 from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.guards.consequences import Consequences
 from airflow_handoff.hitl.question import APPROVE, REJECT
+
+if TYPE_CHECKING:
+    from airflow_handoff.compat.structure import Operator
 
 _MAX_NAMES = 8
 _SECONDS_BY_UNIT = {"d": 86_400, "h": 3_600, "min": 60}
@@ -60,6 +64,20 @@ def serialize_explanation(prediction: Prediction) -> dict[str, Any]:
         "retries": request.retries_after_failure,
         "notes": list(_list_notes(prediction)),
     }
+
+
+def explain_unguarded_input(task: Operator) -> str:
+    """Return a note if a plain task calls the standard provider's ``request_input()``."""
+    function = getattr(task, "python_callable", None) or getattr(task, "partial_kwargs", {}).get(
+        "python_callable"
+    )
+    if is_request(task) or "request_input" not in summarize_code([function]).names:
+        return ""
+    return (
+        f"{task.dag_id}.{task.task_id}: calls request_input()\n"
+        "  No guard applies, so a user can mark it as successful, and all tasks after it then run.\n"
+        "  To prevent that, use @task.approval, @task.hitl_branch, or ask() in @task.asking."
+    )
 
 
 def _describe_outcome(prediction: Prediction, outcome: Consequences, *, is_refusal: bool) -> str:

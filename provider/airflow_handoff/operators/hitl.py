@@ -117,7 +117,10 @@ if not TYPE_CHECKING:  # A type checker would otherwise accept any name.
 
 
 def request_input(*args: Any, **kwargs: Any) -> Any:
-    """Call the standard provider's ``request_input``, so that only the import prefix needs to change."""
+    """Call the standard provider's ``request_input``, so that only the import prefix needs to change.
+
+    Handoff's guards do not apply to its task. They do to ``ask()`` in ``@task.asking``.
+    """
     return standard.load_request_input()(*args, **kwargs)
 
 

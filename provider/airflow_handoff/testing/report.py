@@ -14,7 +14,11 @@ import msgspec
 from airflow_handoff._airflow import dagfiles
 from airflow_handoff._lint.checks import CHECKS, DagFinding, check_dag
 from airflow_handoff._lint.dag import CheckedDag
-from airflow_handoff._lint.explanation import format_explanation, serialize_explanation
+from airflow_handoff._lint.explanation import (
+    explain_unguarded_input,
+    format_explanation,
+    serialize_explanation,
+)
 from airflow_handoff._text import format_count_with_noun
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.suggestions import format_suggestion
@@ -46,7 +50,7 @@ class FileError(msgspec.Struct, frozen=True):
 class Report:
     """The result of checking some Dags.
 
-    :param requests: The facts of each of the *explanations*, as JSON values.
+    :param requests: The facts of each HITL task among the *explanations*, as JSON values.
     :param warnings: The files that lack a module, if that is allowed.
     """
 
@@ -71,6 +75,7 @@ class Report:
             if prediction.request.task_id not in invalid_ids:
                 self.explanations.append(format_explanation(prediction))
                 self.requests.append({"file": file, **serialize_explanation(prediction)})
+        self.explanations += filter(None, map(explain_unguarded_input, checked.tasks))
 
     def format_findings(self) -> list[str]:
         """Return a line for each distinct mistake."""

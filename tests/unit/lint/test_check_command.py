@@ -20,7 +20,13 @@ from tests.unit.guards.dags import ONE, ask, ask_each, each, parsed, review_each
 
 from airflow_handoff.cli import handoff
 from airflow_handoff.decorators import Question
-from airflow_handoff.operators.hitl import ApprovalOperator, EscalationStep, Group, HITLEntryOperator
+from airflow_handoff.operators.hitl import (
+    ApprovalOperator,
+    EscalationStep,
+    Group,
+    HITLEntryOperator,
+    request_input,
+)
 from airflow_handoff.testing.report import Report, check_paths
 
 GUIDE = (ROOT / "docs/getting-started/checking.md").read_text()
@@ -185,6 +191,10 @@ EXPLANATIONS = [
             groups=[Group(name="finance", users="ada")], escalation=EscalationStep(after=HOUR, users="dan")
         ),
         "Finance 0 of 1: ada; later dan can also reject",
+    ),
+    (
+        lambda: task.branch(task_id="ask")(lambda: request_input(subject="Pay?"))(),
+        "ask: calls request_input() No guard applies",
     ),
     (add_inherited_timeout, "No answer in 1 h chooses Approve"),
     (lambda: ask(response_timeout=timedelta(0)), "No answer keeps waiting"),
