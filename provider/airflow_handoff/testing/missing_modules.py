@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import difflib
 import re
 import sysconfig
 from pathlib import Path
@@ -9,10 +10,13 @@ from pathlib import Path
 from airflow_handoff._airflow.dagfiles import ImportFailure
 
 _MISSING_MODULE = re.compile(r"^ModuleNotFoundError: No module named '([\w.]+)'", re.MULTILINE)
-#: A module is missing, or a provider reports that itself. A decorator is missing with its provider.
-_MISSING_CAUSE = re.compile(
-    r"ModuleNotFoundError\b|[\w.]*AirflowOptionalProviderFeatureException\b|AttributeError: task decorator "
-    r"'(docker|kubernetes|kubernetes_cmd|pyspark|sftp_sensor|snowpark)' not found"
+#: A module is missing, or a provider reports that itself.
+_MISSING_CAUSE = re.compile(r"ModuleNotFoundError\b|[\w.]*AirflowOptionalProviderFeatureException\b")
+_MISSING_DECORATOR = re.compile(r"AttributeError: task decorator '(\w+)' not found")
+#: A name that resembles one of these is a typo, and does not belong to a missing provider.
+_USUAL_DECORATORS = (
+    *("approval", "approve", "ask", "asking", "hitl", "hitl_branch", "hitl_entry", "runtime"),
+    *("bash", "branch", "external_python", "python", "sensor", "short_circuit", "virtualenv"),
 )
 #: ``from google.cloud import bigquery``, if only other packages of that namespace are installed.
 _MISSING_IN_NAMESPACE = re.compile(
@@ -26,7 +30,8 @@ _FRAME_PATH = re.compile(r'^  File ".+", line', re.MULTILINE)
 def lacks_unrelated_module(failure: ImportFailure) -> bool:
     """Return whether a module is missing, and nothing suggests that the file has a request."""
     is_reraised = failure.cause.startswith("ImportError") and _MISSING_MODULE.search(failure.traceback)
-    if not (_MISSING_CAUSE.match(failure.cause) or _MISSING_IN_NAMESPACE.match(failure.cause) or is_reraised):
+    lacks_module = _MISSING_CAUSE.match(failure.cause) or _MISSING_IN_NAMESPACE.match(failure.cause)
+    if not (lacks_module or is_reraised or _lacks_provider_decorator(failure)):
         return False
     # The name of the repository's folder says nothing about a file.
     if _MENTION.search(_FRAME_PATH.sub("", failure.traceback)):
@@ -35,6 +40,11 @@ def lacks_unrelated_module(failure: ImportFailure) -> bool:
         return False
     files = {failure.file, *filter(_is_project_file, failure.frame_files)}
     return not any(map(_mentions_requests, files)) and _find_own_package(failure) is None
+
+
+def _lacks_provider_decorator(failure: ImportFailure) -> bool:
+    match = _MISSING_DECORATOR.match(failure.cause)
+    return match is not None and not difflib.get_close_matches(match[1], _USUAL_DECORATORS, cutoff=0.8)
 
 
 def find_import_folder(failure: ImportFailure) -> Path | None:

@@ -238,3 +238,13 @@ def test_explanation(build, expected):
     report = Report()
     report.add_dag(parsed(build)[0])
     assert expected in " ".join(report.explanations[0].split())
+
+
+@pytest.mark.parametrize(
+    ("decorator", "exit_code"), [("acme_llm", 0), ("acme_branch", 0), ("aproval", 2), ("brnch", 2)]
+)
+def test_a_missing_decorator_is_a_warning_unless_it_is_a_typo(check, decorator, exit_code):
+    Path("dags/payments.py").write_text("from airflow.sdk import DAG\ndag = DAG('empty')")
+    Path("dags/other.py").write_text(f"from airflow.sdk import DAG, task\ntask.{decorator}")
+    result = check("dags", "--quiet", "--allow-missing-modules")
+    assert (result.exit_code, "warning: not checked" in result.output) == (exit_code, exit_code == 0)
