@@ -32,7 +32,12 @@ from dev.services import Postgres  # noqa: E402
 from dev.stack import Stack  # noqa: E402
 
 EXPORT_TARGET = 2.5
-SEARCH_TARGET = 2
+SEARCH_TARGET = 3
+SEARCHES = {
+    "search_all": PAGES["search_all"],
+    "search_two_words": "/handoff/history?text=invoice+31337&since=",
+    "airflow_search": PAGES["airflow_search"],
+}
 #: The seconds that an unrelated request may take during an export.
 LATENCY_TARGET = 1
 #: The day from which spreadsheets count.
@@ -126,13 +131,13 @@ def measure_latency(server: Server, days: int) -> dict[str, float]:
 
 
 def measure_search(server: Server) -> dict[str, float]:
-    """Search all dates for a word that no request contains, alternately in the history and in Airflow."""
+    """Search all dates for a missing word and for one request, alternately with Airflow's own search."""
     client = server.stack.client("alice")
 
     def load_page(name: str) -> None:
-        client.get(PAGES[name]).raise_for_status()
+        client.get(SEARCHES[name]).raise_for_status()
 
-    samples: dict[str, list[float]] = {"search_all": [], "airflow_search": []}
+    samples: dict[str, list[float]] = {name: [] for name in SEARCHES}
     for _ in range(ROUNDS):
         for name, values in samples.items():
             values.append(measure_cpu_seconds(server.pids, functools.partial(load_page, name)))

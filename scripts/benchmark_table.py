@@ -200,8 +200,11 @@ def render_export_rows(results: Any) -> Iterator[str]:
         name = f"Slowest unrelated API request during an export (idle server: {latency['idle']:.3g} s)"
         yield render_row(name, airflow, "s", latency["busy"], target=f"<= {latency['target']}")
     peer = ("Airflow's search", results["airflow_search"])
+    target = f"<= {results['search_target']}"
     name = "History search of 50,000 requests, all dates: CPU time"
-    yield render_row(name, airflow, "s", results["search_all"], peer, f"<= {results['search_target']}")
+    yield render_row(name, airflow, "s", results["search_all"], peer, target)
+    if seconds := results.get("search_two_words"):
+        yield render_row("The same for two words that match one request", airflow, "s", seconds, peer, target)
 
 
 def render_scale_rows(results: Any) -> Iterator[str]:

@@ -28,12 +28,19 @@ _MAX_NAME_CHARS = 200
 _PART_CHARS = 100_000
 
 
-def push_file(ti: RuntimeTaskInstanceProtocol, name: str, content: bytes, *, is_table: bool = False) -> File:
-    """Store a file. The plugin copies tables and small attachments to the audit log."""
+def push_file(
+    ti: RuntimeTaskInstanceProtocol, name: str, content: bytes, *, is_table: bool = False, cells: str = ""
+) -> File:
+    """Store a file. The plugin copies tables and small attachments to the audit log.
+
+    :param cells: The text in which the inbox searches its rows.
+    """
     file = File.from_content(name, content)
     data = pack_content(content)
     parts = [data[start : start + _PART_CHARS] for start in range(0, len(data), _PART_CHARS)]
     first_part = {"version": 1, "data": parts[0], "is_table": is_table, "name": name}
+    if cells:
+        first_part["cells"] = cells
     if len(parts) > 1:
         first_part |= {"version": formats.FILE.version, "parts": len(parts)}
     for number, part in enumerate(parts[1:], 1):

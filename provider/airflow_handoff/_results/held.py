@@ -26,7 +26,7 @@ from airflow_handoff.hitl import PATCH_FIELDS, digest
 from airflow_handoff.hitl.fields.display import get_default_values
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.question import Answer
-from airflow_handoff.hitl.state import RequestState, ShownResult
+from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
 from airflow_handoff.hitl.tables import authors
 from airflow_handoff.hitl.tables.review import Review
 
@@ -147,7 +147,7 @@ class HeldResult:
             shown_result = shown_result.model_copy(update={"stored_digest": stored_digest})
         if shown_result is not None and proposal.table is not None:
             self._check_rows(proposal.table.table, stored_result)
-            self._push_files(proposal.table.files)
+            self._push_files(proposal.table.files, proposal.table.shown_table)
             before_digest = None if stored_before is None else _hash_result(stored_before, computed=False)
             table = proposal.table.shown_table.model_copy(update={"before_digest": before_digest})
             shown_result = shown_result.model_copy(update={"table": table})
@@ -179,9 +179,15 @@ class HeldResult:
             # A model writes its rows as the class in its annotation, but the table shows each as its own.
             transport.check_received_as_shown(table.rows.value, rows, RESULT_LABEL, table.path)
 
-    def _push_files(self, contents: Mapping[str, bytes]) -> None:
+    def _push_files(self, contents: Mapping[str, bytes], table: ShownTable | None = None) -> None:
         for name, content in contents.items():
-            uploads.push_file(self._ti, name, content, is_table=True)
+            cells = ""
+            if table is not None:
+                from airflow_handoff._results import table_files
+
+                # If every change is excluded, the file of the earlier rows also has the released ones.
+                cells = "" if name == table_files.PATCH else table_files.build_search_text(table, content)
+            uploads.push_file(self._ti, name, content, is_table=True, cells=cells)
 
     def _log_warnings(self, proposal: Proposal) -> None:
         for warning in caveats.list_warnings(proposal.result):
@@ -239,7 +245,7 @@ class HeldResult:
                 for name, content in contents.items()
                 if File.from_content(name, content).sha256 not in stored_hashes
             }
-            self._push_files(new_contents)
+            self._push_files(new_contents, table)
         shown_result = display.build_shown_result(
             release.result,
             self.fields,

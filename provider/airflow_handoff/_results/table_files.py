@@ -9,6 +9,7 @@ from airflow_handoff.hitl.presentation.result import ENGLISH
 from airflow_handoff.hitl.presentation.table_sums import serialize_sums
 from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.state import ShownTable
+from airflow_handoff.hitl.tables import search_text
 from airflow_handoff.hitl.tables.review import Patch, Review
 from airflow_handoff.hitl.tables.totals import sum_released_table
 
@@ -25,6 +26,12 @@ _LISTED_CHANGES = 10
 def encode_file(value: object) -> bytes:
     """Return the content of a file. The same rows must give the same bytes in every release."""
     return json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode(errors="backslashreplace")
+
+
+def build_search_text(table: ShownTable, content: bytes) -> str:
+    """Return the text in which the inbox searches a file of rows, whose secrets are masked already."""
+    texts = search_text.iter_cell_texts(json.loads(content), json.loads(table.columns), table.key_columns)
+    return search_text.join_cell_texts(texts)
 
 
 def summarize_table(review: Review) -> ShownTable:

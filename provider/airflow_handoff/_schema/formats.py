@@ -66,7 +66,7 @@ OUTCOME = Format("outcome XCom", 1)
 ROUTING = Format("routing XCom", 2)
 ITEMS = Format("items XCom", 1)
 #: Version 2 has the number of its ``parts``, of which the others are further XComs. It is written only for a
-#: file that has more than one.
+#: file that has more than one. Since 0.9, rows have ``cells`` for the search, which other readers ignore.
 FILE = Format("file XCom", 2)
 #: In serialized Dags and in the state of a request. ``hitl/guards/stored_rules.py`` reads tasks without one.
 TASK_RULES = Format("record of a task's rules", 1)

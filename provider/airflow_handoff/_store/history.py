@@ -237,6 +237,7 @@ def _match_words_in_outcome(filters: RequestFilters) -> Any:
     current_id, logged_id = select_comparable_ids(Log)
     outcomes = select(logged_id).where(
         Log.event == Event.OUTCOME,
+        *filters.build_conditions(Log),
         *match_time_range(Log.dttm, filters.since, until=None),
         *(_match_word(Log, word) for word in filters.words),
     )
@@ -249,7 +250,7 @@ def _match_words_in_outcome(filters: RequestFilters) -> Any:
 def _match_word_in_answered(word: str, filters: RequestFilters) -> ColumnElement[bool]:
     from airflow.models.hitl import HITLDetail
 
-    if get_dialect() != "postgresql" or len(filters.words) > 1:
+    if get_dialect() != "postgresql" or len(filters.words) > 1 or filters.run_ids is not None:
         return match_word_in_request(word)
     # Without a subquery, the join with the task instances carries every body and form, and spills to disk.
     # With several words, that costs less than one scan for each.

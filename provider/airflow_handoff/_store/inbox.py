@@ -13,10 +13,28 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from airflow.models.dagrun import DagRun
 from airflow.models.taskinstance import TaskInstance as TI
-from sqlalchemy import JSON, DateTime, Text, case, cast, func, literal_column, null, or_, select
+from airflow.models.xcom import XComModel
+from sqlalchemy import (
+    JSON,
+    DateTime,
+    Text,
+    and_,
+    case,
+    cast,
+    func,
+    literal_column,
+    null,
+    or_,
+    select,
+    type_coerce,
+)
 
-from airflow_handoff._schema.keys import STATE
-from airflow_handoff._store.entry_conditions import match_tasks_with_answer, match_word_in_vote
+from airflow_handoff._schema.keys import STATE, XCom
+from airflow_handoff._store.entry_conditions import (
+    match_same_task,
+    match_tasks_with_answer,
+    match_word_in_vote,
+)
 from airflow_handoff._store.records import (
     SUSPENDED_STATES,
     RequestRecord,
@@ -33,6 +51,7 @@ from airflow_handoff._store.sql import (
     select_json_as_text,
     sort_query,
 )
+from airflow_handoff.compat.versions import HAS_REGIONS
 
 if TYPE_CHECKING:
     from sqlalchemy.sql import ColumnElement
@@ -51,9 +70,10 @@ class RequestFilters:
     """Conditions on requests.
 
     :param dag_ids: The allowed Dags, or ``None`` for all.
+    :param run_ids: The allowed runs, or ``None`` for all.
     :param dag: A case-insensitive part of the Dag ID.
-    :param text: Case-insensitive words, each of which must occur in the subject, body, form, votes, Dag ID
-        or run ID.
+    :param text: Case-insensitive words, each of which must occur in the subject, body, form, table, votes,
+        Dag ID or run ID.
     :param approver: For closed requests, part of the name of a user who answered, or of their delegator.
     :param usernames: The accounts that *approver* matches. Many entries have only a username.
     :param awaited_names: For pending requests, the lowercase names of a user whose answer must be needed.
@@ -76,12 +96,15 @@ class RequestFilters:
     usernames: Sequence[str] = ()
     awaited_names: frozenset[str] = frozenset()
     is_pending: bool = False
+    run_ids: Collection[str] | None = None
 
     def build_conditions(self, table: Any) -> list[Any]:
         """Return the conditions on the Dag, run and task columns of a model."""
         conditions = []
         if self.dag_ids is not None:
             conditions.append(table.dag_id.in_(sorted(self.dag_ids)))
+        if self.run_ids is not None:
+            conditions.append(table.run_id.in_(sorted(self.run_ids)))
         if self.dag:
             conditions.append(match_substring(table.dag_id, self.dag))
         if self.run_id:
@@ -119,7 +142,28 @@ def select_requests(filters: RequestFilters, *columns: Any) -> AnySelect:
         run = select(DagRun.id).where(DagRun.dag_id == TI.dag_id, DagRun.run_id == TI.run_id)
         run = run.where(DagRun.triggering_user_name.in_(filters.started_by)).correlate(TI)
         query = query.where(run.exists())
-    return query.where(*filters.build_conditions(TI), *map(match_word_in_request, filters.words))
+    in_requests = (match_word_in_request(word) | _match_word_in_table(word) for word in filters.words)
+    return query.where(*filters.build_conditions(TI), *in_requests)
+
+
+def _match_word_in_table(word: str) -> ColumnElement[bool]:
+    """Match the pending requests that have a search term in the file of their current rows."""
+    xcom_model: Any = XComModel
+    if HAS_REGIONS:
+        is_own = [xcom_model.task_instance_id == TI.id]
+    else:
+        is_own = [*match_same_task(xcom_model, TI), xcom_model.map_index == TI.map_index]
+    sha256 = _select_state_field("result", "table", "released", "sha256")
+    cells = select_json_as_text(type_coerce(xcom_model.value, JSON)["cells"])
+    files = select(xcom_model.key).where(
+        *is_own, xcom_model.key == XCom.FILE + sha256, match_json_substring(cells, word)
+    )
+    return and_(TI.custom_operator_name == "@task.approval", files.correlate(TI).exists())
+
+
+def select_pending_result() -> Any:
+    """Select the JSON of the result under review, without its table."""
+    return select_json_as_text(_select_state_field("result", "value"))
 
 
 def match_word_in_request(word: str) -> ColumnElement[bool]:
@@ -141,11 +185,10 @@ def match_word_in_detail(detail: Any, word: str) -> ColumnElement[bool]:
 
 def match_word_in_task(word: str) -> ColumnElement[bool]:
     """Match the task instances that have a search term in their IDs, the result under review or a vote."""
-    result = select_json_as_text(_select_state_field("result", "value"))
     return or_(
         match_substring(TI.dag_id, word),
         match_substring(TI.run_id, word),
-        match_json_substring(result, word),
+        match_json_substring(select_pending_result(), word),
         match_tasks_with_answer(lambda answer: match_word_in_vote(answer, word)),
     )
 

@@ -14,6 +14,7 @@ from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import attempts, audit_log, history, inbox, records
 from airflow_handoff._store.audit_log import AnyLogEntry
 from airflow_handoff._store.records import TaskKey
+from airflow_handoff._store.search_scope import narrow_search
 from airflow_handoff.server.services.audit import reading
 from airflow_handoff.server.services.audit.requests import (
     RecordedRequest,
@@ -65,6 +66,7 @@ def list_closed_requests(
 ) -> HistoryPage:
     """List the closed requests that *user* may read."""
     count_limit = max(MAX_COUNT, offset + limit)
+    filters = narrow_search(filters)
     keys = _read_closed_keys(filters, order, count_limit + 1)
     dag_ids = {key.dag_id for key in keys}
     if filter_permitted_dags(user, dag_ids, READ_PERMISSION) != dag_ids:

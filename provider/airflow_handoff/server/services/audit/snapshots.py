@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
@@ -20,6 +21,7 @@ from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.presentation.result import split_into_fields
 from airflow_handoff.hitl.question import COMMENT, FormField, Question, to_field_name
 from airflow_handoff.hitl.state import ShownResult, ShownTable
+from airflow_handoff.hitl.tables import search_text
 from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.audit import masking
 
@@ -27,8 +29,6 @@ from airflow_handoff.server.services.audit import masking
 MAX_SUBJECT_CHARS = 500
 MAX_BODY_CHARS = 4_000
 MAX_VALUES_CHARS = 16_000
-#: The size up to which cells are added for searching. The whole entry must fit MySQL's ``TEXT`` column.
-_MAX_SNAPSHOT_BYTES = 45_000
 
 
 def build_snapshot(
@@ -173,26 +173,14 @@ def add_search_cells(record: RequestRecord, snapshot: Snapshot) -> Snapshot:
     if not (snapshot.file or snapshot.table):
         return snapshot
     key_columns = to_shown_table(snapshot.table).key_columns if snapshot.table else ()
-    available_chars = max(0, _MAX_SNAPSHOT_BYTES - len(json.dumps(serialize_snapshot(snapshot))))
-    cells: dict[str, None] = {}
-    for cell in _iter_cell_texts(read_released_tables(record, snapshot) or (), key_columns):
-        cells[cell] = None
-        if 2 * len(cells) > available_chars:  # Each needs at least one character and a space.
-            break
-    text = json.dumps(" ".join(cells))
-    if len(text) > available_chars:
-        # Cut the JSON string at a space, which cannot be part of an escape sequence.
-        whole_words = text[1:available_chars].rpartition(" ")[0]
-        text = f'"{whole_words}"'
+    available_chars = max(0, search_text.MAX_CHARS - len(json.dumps(serialize_snapshot(snapshot))))
+    texts = itertools.chain.from_iterable(
+        search_text.iter_cell_texts(table.rows, table.columns, key_columns)
+        for table in read_released_tables(record, snapshot) or ()
+    )
     searchable_snapshot = snapshot.model_copy()
-    searchable_snapshot.cells = json.loads(text)
+    searchable_snapshot.cells = search_text.join_cell_texts(texts, available_chars)
     return searchable_snapshot
-
-
-def _iter_cell_texts(tables: Sequence[AuditTable], keys: Sequence[str]) -> Iterator[str]:
-    for table in tables:
-        for name in sorted(table.columns, key=lambda name: name not in keys):
-            yield from (str(row[name]) for row in table.rows if row.get(name) is not None)
 
 
 def serialize_snapshot(snapshot: Snapshot) -> dict[str, Any]:
