@@ -86,5 +86,6 @@ class UnusedReplies:
         if not isinstance(decision, Accepted):
             return None
         if reply.is_in_row:  # The earlier answers were already recorded and notified.
+            state = self._runner.restore_threads(state)
             self._runner.finish(DecidedRequest(state, decision.answer))
         return QuestionRecord(answer=decision.answer.model_dump(mode="json"), reason=None)

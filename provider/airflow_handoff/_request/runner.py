@@ -177,11 +177,7 @@ class RequestRunner:
     def begin(self) -> Any:
         """Open the request, unless ``approve_if`` or recovered answers already decide it."""
         state = self.task._create_state(self, is_new_request=True)
-        may_have_notifiers = self.arguments.notifiers or self.policy.callables
-        if may_have_notifiers and self._began_before:
-            threads = plugin_calls.fetch_notification_threads(self.context["ti"])
-            state = transitions.restore_threads(state, threads)
-        self.notifications.remember_threads(state)
+        state = self.restore_threads(state)
         self._skip_if_superseded(state)
         self._announce_cancellation(state)
         if state.policy is opening.APPROVED_BY_RULE:
@@ -190,6 +186,15 @@ class RequestRunner:
             state = opening.assign_users(state, self._question_arguments, self.context)
         self.fail_if_withdrawn(state)
         return self.open_unless_answered(state)
+
+    def restore_threads(self, state: RequestState) -> RequestState:
+        """Return the state with the messages of an earlier attempt, which follow-ups update or reply to."""
+        may_have_notifiers = self.arguments.notifiers or self.policy.callables
+        if may_have_notifiers and self._began_before:
+            threads = plugin_calls.fetch_notification_threads(self.context["ti"])
+            state = transitions.restore_threads(state, threads)
+        self.notifications.remember_threads(state)
+        return state
 
     def _announce_cancellation(self, state: RequestState) -> None:
         if not (self._may_have_past_events and self.policy.callables.get("cancelled_notifiers")):
