@@ -16,7 +16,9 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
+from unittest import mock
 
+from airflow_handoff._airflow import plugin_calls
 from airflow_handoff._airflow.inprocess import get_in_process_api, write_dag
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.exceptions import HandoffError
@@ -193,7 +195,9 @@ class _PatchedLoop:
         dag_module._run_task = run_or_mock_task
         supervisor_module.in_process_api_server = get_in_process_api
         try:
-            yield
+            # The in-process API server has no plugin, and a test has no newer run.
+            with mock.patch.object(plugin_calls, "fetch_superseding_run", return_value={"run_id": None}):
+                yield
         finally:
             run_class.update_state = update_state
             dag_module._run_task = run_task
