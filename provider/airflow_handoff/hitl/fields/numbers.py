@@ -18,6 +18,17 @@ _CANONICAL = re.compile(r"[-+]?([0-9]{1,400}(\.[0-9]{0,400})?|\.[0-9]{1,400})([e
 _AMBIGUOUS = re.compile(r"([-+]?[1-9]\d{0,2})([.,])(\d{3})")
 #: A decimal point that cannot be a thousands separator.
 _PLAIN_POINT = re.compile(r"[-+]?(\d+\.\d{1,2}|0?\.\d+)")
+#: What East Asian keyboards type. NFKC would also turn a superscript into another digit.
+_ASCII_SIGNS = str.maketrans(
+    {
+        "\N{MINUS SIGN}": "-",
+        "\N{FULLWIDTH HYPHEN-MINUS}": "-",
+        "\N{FULLWIDTH PLUS SIGN}": "+",
+        "\N{FULLWIDTH COMMA}": ",",
+        "\N{FULLWIDTH FULL STOP}": ".",
+        "\N{IDEOGRAPHIC FULL STOP}": ".",
+    }
+)
 _BOUND_PHRASES = {
     "minimum": "at least",
     "exclusiveMinimum": "more than",
@@ -179,7 +190,7 @@ class Number(FieldType):
 
     def _parse(self, text: str, formats: Formats) -> Any:
         text = "".join(str(unicodedata.decimal(char, char)) for char in text.strip())
-        text = text.replace("\N{MINUS SIGN}", "-")
+        text = text.translate(_ASCII_SIGNS)
         self._check_unambiguous(text, formats)
         number = self._load(_parse_number(text, formats))
         value = self._dump(number)

@@ -18,6 +18,8 @@ _UNCLEAR = re.compile(
     "[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\ufe00-\ufe0f\uffa0\U000e0100-\U000e01ef"
     f"{_SPACE_SYMBOL}{_TAB_SYMBOL}{_NEWLINE_SYMBOL}]"
 )
+#: One ideographic space between words, as in a Japanese name. Next to ASCII alone, it may imitate a space.
+_WORD_SPACE = re.compile(r"(?<=[^\s!-~])\u3000(?=\S)|(?<=\S)\u3000(?=[^\s!-~])")
 _ACCENTS = re.compile("[\u0300-\u036f]")
 #: Letters that Unicode does not split into a base letter and an accent.
 _PLAIN_LETTERS = str.maketrans({"ø": "o", "ł": "l", "đ": "d", "\u0131": "i", "æ": "ae", "œ": "oe"})
@@ -42,6 +44,8 @@ def reveal_invisible(text: str, *, block: bool = False) -> str:
 
     def spell_out_char(match: re.Match[str]) -> str:
         char = match[0]
+        if char == "\u3000" and _WORD_SPACE.match(match.string, match.start()):
+            return char
         is_clear = char != "[" and char.isprintable() and not _UNCLEAR.match(char)
         return char if is_clear else f"[U+{ord(char):04X}]"
 

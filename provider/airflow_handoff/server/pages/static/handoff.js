@@ -73,10 +73,15 @@
     if (event.detail > 1 && !event.target.closest(".paging")) event.preventDefault();
   }
 
+  // Safari ends a composition before it reports the Enter that confirms it, which has only this key code.
+  function isPlainEnter(event) {
+    return event.key === "Enter" && !event.isComposing && event.keyCode !== 229;
+  }
+
   // The first button of the form would search instead.
   function pressOwnButton(event) {
     const button = event.target.matches("input") && event.target.closest(".action")?.querySelector("button");
-    if (event.key !== "Enter" || event.isComposing || !button) return;
+    if (!isPlainEnter(event) || !button) return;
     event.preventDefault();
     button.click();
   }
@@ -104,7 +109,7 @@
 
   // A long line of text is shown in a text area, but Enter acts as in an input.
   function keepSingleLine(event) {
-    if (event.key !== "Enter" || event.isComposing || !event.target.matches("[data-single-line]")) return;
+    if (!isPlainEnter(event) || !event.target.matches("[data-single-line]")) return;
     event.preventDefault();
     if ("enterSubmits" in event.target.form.dataset) event.target.form.querySelector("[name=option]").click();
   }
@@ -126,7 +131,7 @@
     });
     form.addEventListener("keydown", (event) => {
       const cell = event.target.matches("input, [data-single-line]") && event.target.closest(".grid td");
-      if (event.key !== "Enter" || event.isComposing || !cell) return;
+      if (!isPlainEnter(event) || !cell) return;
       event.preventDefault();
       const row = cell.parentElement[event.shiftKey ? "previousElementSibling" : "nextElementSibling"];
       row?.cells[cell.cellIndex].querySelector("input, select, textarea")?.focus();
