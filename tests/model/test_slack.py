@@ -116,7 +116,8 @@ def test_a_correction_in_a_modal_keeps_the_types(airflow, slack):
     assert "'field-" in slack.answer("UADA", CHANNEL, "Approve", {"Quantity": "many"})
     assert "saved." in slack.answer("UADA", CHANNEL, "Approve", {"Quantity": "5"})
     run.advance()
-    assert "3 → 5" in str(slack.message(CHANNEL))
+    assert "changed Quantity." in str(slack.message(CHANNEL))
+    assert "3 → 5" in str(slack.message("UBOB"))
     assert run.answer("bob", channel="slack").status_code == 200
     run.advance()
     assert run.received == [RESULT_QUORUM.values(5)]

@@ -13,6 +13,7 @@ from airflow.models.team import Team
 from airflow.utils.session import create_session
 from dev.payments import Payments, pay
 
+from airflow_handoff.compat.versions import HAS_AUDIT_LOGS_ALL
 from airflow_handoff.operators.hitl import ApprovalOperator
 
 TEAMS = {"ada": "finance", "bob": "finance", "viewer": "finance", "olaf": "finance", "admin": "sales"}
@@ -69,3 +70,17 @@ def test_users_of_the_team_can_delegate_and_its_op_is_exempt(airflow, restrict_t
     task, users = f"{run.path}/taskInstances/ask", ("ada", "admin", "olaf")
     assert call_as(users, "POST", f"{task}/xcomEntries", key="remark", value=1) == [403, 403, 201]
     assert call_as(users, "PATCH", task, new_state="success") == [403, 403, 200]
+
+
+@pytest.mark.skipif(not HAS_AUDIT_LOGS_ALL, reason="Airflow has no global audit permission")
+def test_the_entries_of_a_deleted_dag_need_the_global_permission(airflow, monkeypatch):
+    with airflow.use_auth_manager("simple"):
+        run = Payments(airflow, lambda: ApprovalOperator(task_id="ask", subject="Pay?"))
+        run.answer("ask", "Approve")
+        assert airflow.call("admin", "DELETE", f"/api/v2/dags/{run.dag_id}").is_success
+        path = f"/handoff/v1/audit/entries?dag_id={run.dag_id}"
+        assert airflow.call("bob", "GET", path).json()["entries"]
+        monkeypatch.setenv("AIRFLOW__CORE__MULTI_TEAM", "True")
+        assert airflow.call("bob", "GET", path).status_code == 403
+        assert run.dag_id not in airflow.call("bob", "GET", "/handoff/v1/audit/entries").text
+        assert airflow.call("admin", "GET", path).json()["entries"]

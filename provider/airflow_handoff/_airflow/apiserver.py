@@ -109,6 +109,8 @@ def may_access(user: BaseUser, method: Method, entity: Entity, dag_id: str | Non
         return False
     details = None
     if dag_id is not None:
+        if entity == "AUDIT_LOG" and _has_lost_its_team(dag_id) and not may_read_entries_without_dag(user):
+            return False
         details = DagDetails(id=dag_id, team_name=DagModel.get_team_name(dag_id))
     return bool(
         get_auth_manager().is_authorized_dag(
@@ -135,6 +137,15 @@ def may_access_in_any_team(user: BaseUser, method: Method, entity: Entity) -> bo
         )
         for name in dags.read_team_names()
     )
+
+
+def _has_lost_its_team(dag_id: str) -> bool:
+    """Return whether there are teams and the Dag was deleted. Auth managers would open it to every team."""
+    from airflow.configuration import conf
+
+    from airflow_handoff._store import dags
+
+    return conf.getboolean("core", "multi_team", fallback=False) and not dags.filter_existing_dags([dag_id])
 
 
 def may_read_entries_without_dag(user: BaseUser) -> bool:

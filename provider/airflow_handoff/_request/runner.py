@@ -659,9 +659,12 @@ class RequestRunner:
 
     def push_votes(self, state: RequestState, *, is_rejected: bool = False) -> None:
         """Publish the votes so far."""
-        vote_progress = compute_progress(state)
+        secret_fields = suspend.list_secret_fields(state)
+        vote_progress = compute_progress(state, secret_fields=secret_fields)
         if vote_progress is not None:
-            self.log.info("%s", describe_tally(state) if is_rejected else vote_progress.sentence)
+            self.log.info(
+                "%s", describe_tally(state, secret_fields) if is_rejected else vote_progress.sentence
+            )
         self.context["ti"].xcom_push(key=keys.XCom.VOTES, value=outcomes.serialize_votes(state.votes))
         comms.push_to_database(self.context["ti"], keys.XCom.VOTED_ON, state.digest)
 

@@ -94,6 +94,16 @@ def _build_trigger(
     )
 
 
+def list_secret_fields(state: RequestState) -> set[str]:
+    """Return the corrected fields whose values the tally must not have."""
+    if not any(vote.changed for vote in state.votes):
+        return set()
+    from airflow_handoff.compat.secrets import redact_in_task
+    from airflow_handoff.hitl.masking import list_secret_corrections
+
+    return list_secret_corrections(redact_in_task, state)
+
+
 def render_row_body(state: RequestState) -> str | None:
     """Return text that stays true after the deciding vote, which does not write the row again."""
     body = state.question.body
@@ -106,9 +116,8 @@ def render_row_body(state: RequestState) -> str | None:
         return body
     from airflow_handoff.hitl.presentation.text import escape_markdown
 
-    note = (
-        f"Approvals required: {needed_approvals(state.policy)}. Earlier votes: {describe_cast_votes(state)}."
-    )
+    votes = describe_cast_votes(state, list_secret_fields(state))
+    note = f"Approvals required: {needed_approvals(state.policy)}. Earlier votes: {votes}."
     return "\n\n".join(filter(None, (body, f"**{escape_markdown(note)}**")))
 
 

@@ -10,14 +10,17 @@ from typing import Any
 
 from pydantic import BaseModel, RootModel
 
-from airflow_handoff._results import keys, masking
+from airflow_handoff._results import keys
 from airflow_handoff._results.values import is_frame, to_builtin_class, to_jsonable
+from airflow_handoff.compat import secrets
 from airflow_handoff.hitl.fields.registry import find_column_type
 from airflow_handoff.hitl.fields.rendering import fits_control
 from airflow_handoff.hitl.fields.temporal import ZONED
+from airflow_handoff.hitl.masking import mask_passwords
 from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
 from airflow_handoff.hitl.presentation.result import ENGLISH, render_result
 from airflow_handoff.hitl.question import to_field_name
+from airflow_handoff.hitl.shown_masks import ShownMasks
 from airflow_handoff.hitl.state import AttachedFields, ShownResult, ShownTable
 
 #: The name of the single field that edits a result as a whole.
@@ -27,20 +30,27 @@ _COLLECTIONS = (list, tuple, set, frozenset)
 
 def build_shown_result(
     result: Any,
-    fields: Sequence[str] = (),
+    fields: Mapping[str, Mapping[str, Any]],
     *,
     is_private: bool,
     markdown: bool,
     table: ShownTable | None = None,
     not_secret: Collection[str] = (),
     attached: AttachedFields | None = None,
+    shown_masks: ShownMasks | None = None,
 ) -> ShownResult:
     """Return the result as approvers see it, with secrets masked.
 
-    :param fields: The form fields that correct it.
+    :param fields: The schema of each form field that corrects it.
     :param table: Its table, whose rows are stored separately.
     :param attached: The fields that are in a file instead.
+    :param shown_masks: What an earlier process has masked in it.
     """
+
+    def dump_with_masks(value: Any) -> str:
+        masked = secrets.redact_in_task(value, not_secret)
+        return json.dumps(shown_masks.mask_value(masked) if shown_masks else masked, ensure_ascii=False)
+
     without_value = ShownResult(
         is_private=is_private, table=table, not_secret=tuple(not_secret), attached=attached
     )
@@ -49,7 +59,7 @@ def build_shown_result(
     if markdown and isinstance(result, str):
         text = None
         if len(result) <= MAX_CHARS:
-            text = json.dumps(masking.mask_secrets(result), ensure_ascii=False)
+            text = dump_with_masks(result)
         return without_value.model_copy(update={"value": text, "edited": tuple(fields), "markdown": True})
     if fields and not has_form_field_per_key(result, fields):
         result = {VALUE_FIELD: result}
@@ -66,12 +76,23 @@ def build_shown_result(
     # Check the size first, because masking a huge result is slow.
     if len(json.dumps(json_result, ensure_ascii=False)) > 10 * MAX_CHARS:
         return without_value
-    value = json.dumps(masking.mask_secrets(json_result, not_secret), ensure_ascii=False)
+    for key in edited:
+        json_result[key] = mask_passwords(json_result[key], fields[to_field_name(key)])
+    value = dump_with_masks(json_result)
     types = _infer_record_schema([result], table_field) if table_field else infer_schema([result])
     with_value = without_value.model_copy(update={"value": value, "types": json.dumps(types)})
     if len(render_result(with_value, ENGLISH)) > MAX_CHARS:
         return without_value
     return with_value
+
+
+def recover_masks(result: Any, fields: Collection[str], shown_result: ShownResult) -> ShownMasks:
+    """Return what the process that ran the function has masked in its result, apart from the table."""
+    if fields and not shown_result.markdown and not has_form_field_per_key(result, fields):
+        result = {VALUE_FIELD: result}
+    json_result = to_jsonable_without(result, shown_result.table.field if shown_result.table else None)
+    shown_value = json.loads(shown_result.proposed_value or shown_result.value or "null")
+    return ShownMasks(secrets.redact_in_task(json_result, shown_result.not_secret), shown_value)
 
 
 def has_form_field_per_key(value: object, names: Collection[str] | None) -> bool:

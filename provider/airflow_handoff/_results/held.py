@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from pydantic import BaseModel, TypeAdapter, ValidationError
 
 from airflow_handoff._request import uploads
-from airflow_handoff._results import caveats, display, earlier, overflow, transport
+from airflow_handoff._results import caveats, display, earlier, masking, overflow, transport
 from airflow_handoff._results.encoding import prepare_for_xcom
 from airflow_handoff._results.options import ResultOptions
 from airflow_handoff._results.pending import PendingResult, Release
@@ -236,6 +236,10 @@ class HeldResult:
             release = self._compute_release(state, values)
         except (ResultChanged, ValueError):  # Only an approval must have valid values.
             return state
+        proposed_value = previous_result.proposed_value or previous_result.value
+        shown_masks = None
+        if masking.is_masked(proposed_value):  # Read it again, because validators can change it in place.
+            shown_masks = display.recover_masks(self.read_stored_result(), self.fields, previous_result)
         table = None
         if release.table is not None:
             table, contents = release.table.describe_release(release.rows, previous_result.not_secret)
@@ -248,15 +252,18 @@ class HeldResult:
             self._push_files(new_contents, table)
         shown_result = display.build_shown_result(
             release.result,
-            self.fields,
+            {name: state.question.form[name].schema for name in self.fields},
             is_private=previous_result.is_private,
             markdown=previous_result.markdown,
             table=table,
             not_secret=previous_result.not_secret,
             attached=previous_result.attached,
+            shown_masks=shown_masks,
         )
         retained = {"notice": previous_result.notice, "stored_digest": previous_result.stored_digest}
         shown_result = display.restore_field_order(shown_result, previous_result).model_copy(update=retained)
+        if shown_masks and shown_result.value != proposed_value:
+            shown_result = shown_result.model_copy(update={"proposed_value": proposed_value})
         return state.model_copy(update={"result": shown_result})
 
     def compute_approved_release(self, state: RequestState, answer: Answer) -> Release:

@@ -6,12 +6,9 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from airflow_handoff.compat import secrets
+from airflow_handoff.compat.masking import CHANGED_SUFFIX, MASK
 from airflow_handoff.hitl.fields.base import to_text
 from airflow_handoff.hitl.tables.review import Row
-
-MASK = "***"
-#: Follows a masked value that differs from the one in ``before``, which would otherwise look the same.
-CHANGED_SUFFIX = " (changed)"
 
 
 def is_sensitive(name: str) -> bool:
@@ -19,13 +16,13 @@ def is_sensitive(name: str) -> bool:
     return secrets.build_task_masker().is_sensitive(name)
 
 
-def mask_secrets(value: Any, not_secret: Collection[str] = ()) -> Any:
-    """Apply the rule of ``compat/masking.py``."""
-    return secrets.redact_in_task(value, not_secret)
+def mark_as_changed(masked_cell: object) -> str:
+    """Return the text of a masked cell whose real value has changed."""
+    return (masked_cell if isinstance(masked_cell, str) else MASK) + CHANGED_SUFFIX
 
 
 def list_hidden_names(value: object, not_secret: Collection[str]) -> list[str]:
-    """Return the names, at any depth, because of which :func:`mask_secrets` has hidden a part of *value*."""
+    """Return the names, at any depth, because of which a part of *value* was masked."""
     return [
         name
         for name in dict.fromkeys(_iter_masked_keys(value))

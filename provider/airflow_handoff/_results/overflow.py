@@ -6,7 +6,8 @@ import json
 from collections.abc import Collection
 from typing import Any, NamedTuple
 
-from airflow_handoff._results import display, keys, masking
+from airflow_handoff._results import display, keys
+from airflow_handoff.compat import secrets
 from airflow_handoff.hitl.files import MAX_TABLE_BYTES
 from airflow_handoff.hitl.question import to_field_name
 
@@ -35,7 +36,7 @@ def extract_large_fields(
         return None
     fields = keys.get_field_values(result)
     types = {key: display.infer_schema([fields.get(key)]) for key in values}
-    document = {"values": masking.mask_secrets(values, not_secret), "types": types}
+    document = {"values": secrets.redact_in_task(values, not_secret), "types": types}
     content = json.dumps(document, ensure_ascii=False, indent=0).encode(errors="backslashreplace")
     return Overflow(content, {key: _build_placeholder(value) for key, value in values.items()})
 

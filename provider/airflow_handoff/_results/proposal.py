@@ -16,6 +16,7 @@ from airflow_handoff._results.options import Names, ResultOptions, list_names
 from airflow_handoff._results.table import BEFORE_LABEL, RESULT_LABEL, ResultTable
 from airflow_handoff._results.table_proposal import TableProposal
 from airflow_handoff._results.values import is_frame
+from airflow_handoff.compat import secrets
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.question import MAX_INPUT_BYTES
@@ -75,8 +76,8 @@ class Proposal:
         """Return a unified diff with secrets masked, if the result and ``before`` are texts."""
         if not isinstance(self.before, str):
             return None
-        old = masking.mask_secrets(self.before).splitlines(keepends=True)
-        new = masking.mask_secrets(self.result).splitlines(keepends=True)
+        old = secrets.redact_in_task(self.before).splitlines(keepends=True)
+        new = secrets.redact_in_task(self.result).splitlines(keepends=True)
         lines = []
         for line in difflib.unified_diff(old, new, "before", "after"):
             lines.append(line)
@@ -134,7 +135,7 @@ class _ProposalBuilder:
         build_display = functools.partial(
             display.build_shown_result,
             result_table.result,
-            list(fields),
+            {name: param.schema for name, param in fields.items()},
             is_private=self.body is not None,
             markdown=self.options.markdown,
             table=table_proposal.shown_table,
@@ -166,7 +167,7 @@ class _ProposalBuilder:
         is_the_body = isinstance(result, str) and self.body == result
         shown_result = display.build_shown_result(
             result,
-            list(fields),
+            {name: param.schema for name, param in fields.items()},
             is_private=self.body is not None and not is_the_body,
             markdown=self.options.markdown,
             not_secret=sorted(self._resolve_not_secret_keys(result)),

@@ -274,8 +274,7 @@ def _mark_hidden_changes(
             cell = rows[position].get(name)
             differs = table.rows.json[position].get(name) != old_rows.json[old_position].get(name)
             if differs and cell == before[old_position].get(name):
-                text = cell if isinstance(cell, str) else masking.MASK
-                rows[position] = {**rows[position], name: text + masking.CHANGED_SUFFIX}
+                rows[position] = {**rows[position], name: masking.mark_as_changed(cell)}
     return rows
 
 

@@ -11,8 +11,11 @@ from airflow_handoff._results import corrections, masking, table_files, transpor
 from airflow_handoff._results.rows import SelectedRow
 from airflow_handoff._results.table import ResultTable
 from airflow_handoff._results.values import build_diff
+from airflow_handoff.compat import secrets
+from airflow_handoff.compat.masking import CHANGED_SUFFIX
 from airflow_handoff.hitl.fields.base import dump_sorted_json
 from airflow_handoff.hitl.files import File
+from airflow_handoff.hitl.shown_masks import ShownMasks
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables.review import Patch, Review, Row, index_rows
 
@@ -151,19 +154,49 @@ class PatchedTable:
         if list(rows.values()) != list(self.review.proposed.values()):
             contents[table_files.RELEASED] = table_files.encode_file(list(rows.values()))
             files["released"] = File.from_content(table_files.RELEASED, contents[table_files.RELEASED])
-        if self.patch != Patch():
-            contents[table_files.PATCH] = table_files.encode_file(self.patch.to_form_values())
+        patch = self._mask_patch(not_secret)
+        if patch != Patch():
+            contents[table_files.PATCH] = table_files.encode_file(patch.to_form_values())
             files["patch"] = File.from_content(table_files.PATCH, contents[table_files.PATCH])
         table = self.review.table.model_copy(update=files)
-        review = replace(self.review, table=table, released=rows, patch=self.patch)
+        review = replace(self.review, table=table, released=rows, patch=patch)
         return table_files.summarize_table(review), contents
+
+    def _mask_patch(self, not_secret: Collection[str]) -> Patch:
+        """Mask what approvers have entered, because messages list it and the audit log keeps its file."""
+        changes = dict(self.patch.changes)
+        for selected in self._selection:
+            if selected.cells:
+                changes[selected.key] = self._mask_cells(selected, selected.cells, not_secret)
+        for key in changes.keys() & self.patch.excluded.keys():
+            changes[key] = secrets.redact_in_task(changes[key], not_secret)
+        for key, cells in self.patch.changes.items():
+            changes[key] = {
+                name: cell if cell == cells[name] else masking.mark_as_changed(cell)
+                for name, cell in changes[key].items()
+            }
+        return Patch(changes, self.patch.excluded)
+
+    def _mask_cells(self, selected: SelectedRow, cells: Row, not_secret: Collection[str]) -> Row:
+        """Mask the new cells of a row, which may repeat a secret that was masked in it."""
+        masked: Row = secrets.redact_in_task(cells, not_secret)
+        if not self.review.table.hidden:
+            return masked
+        shown_row = {
+            name: cell.removesuffix(CHANGED_SUFFIX) if isinstance(cell, str) else cell
+            for name, cell in self._get_shown_row(selected).items()
+        }
+        stored_row = secrets.redact_in_task(self._get_stored_row(selected), not_secret)
+        return dict(ShownMasks(stored_row, shown_row).mask_value(masked))
+
+    def _get_shown_row(self, selected: SelectedRow) -> Row:
+        if selected.old_position is not None and self.review.before is not None:
+            return self.review.before[selected.key]
+        return self.review.proposed[selected.key]
 
     def _build_shown_row(self, selected: SelectedRow, released: Row, not_secret: Collection[str]) -> Row:
         """Show unchanged cells as before. This process does not know the secrets that the function read."""
-        if selected.old_position is not None and self.review.before is not None:
-            shown_row = self.review.before[selected.key]
-        else:
-            shown_row = self.review.proposed[selected.key]
+        shown_row = self._get_shown_row(selected)
         if released == shown_row:
             return shown_row
         stored_row = self._get_stored_row(selected)
@@ -178,7 +211,7 @@ class PatchedTable:
             if name in shown_row and (is_still_masked or column_type.are_equal(value, shown_row[name])):
                 row[name] = shown_row[name]
             else:
-                row |= masking.mask_secrets({name: value}, not_secret)
+                row |= self._mask_cells(selected, {name: value}, not_secret)
         return row
 
     def build_row_diffs(self, released: Mapping[str, Row]) -> dict[str, Any]:

@@ -24,7 +24,8 @@ from airflow_handoff._results.values import (
     to_jsonable,
 )
 from airflow_handoff._text import shorten_text
-from airflow_handoff.compat import comms
+from airflow_handoff.compat import comms, secrets
+from airflow_handoff.compat.masking import MASK
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.fields.base import Path
 from airflow_handoff.hitl.files import MB
@@ -153,8 +154,8 @@ def _format_masked_value(value: object, path: Path) -> str:
     if value is MISSING:
         return "nothing"
     if any(isinstance(step, str) and masking.is_sensitive(step) for step in path):
-        return masking.MASK
-    return shorten_text(json.dumps(masking.mask_secrets(value), ensure_ascii=False), limit=100)
+        return MASK
+    return shorten_text(json.dumps(secrets.redact_in_task(value), ensure_ascii=False), limit=100)
 
 
 def _describe_size_error(value: object, label: str) -> str:

@@ -161,13 +161,19 @@ class Details(_Model):
     """What every entry may have.
 
     :param ti_id: The ID of the attempt. Some entries of version 1 lack it.
-    :param omitted: The fields that did not fit into the column on MySQL.
+    :param omitted: The fields that did not fit into the column on MySQL. It also lists masked
+        ``params_input``, so that earlier releases do not take the masks for the answer.
     """
 
     event: ClassVar[str] = ""
 
     ti_id: str | None = None
     omitted: list[str] = Field(default_factory=list)
+
+    @property
+    def is_truncated(self) -> bool:
+        """Whether a field is missing, and not only masked."""
+        return not self.model_fields_set.issuperset(self.omitted)
 
 
 class Unreadable(Details):
@@ -230,6 +236,8 @@ class Receipt(Details):
 class Answer(Decision, Receipt):
     """A user or a callback has answered. The entry has enough to recover a vote after a retry.
 
+    :param params_input: The submitted values. Up to 0.8, their secrets were not masked.
+    :param encrypted: The real values, if any was masked and Airflow has a Fernet key.
     :param delegators: The members of groups for whom this assignee's own approval may stand in.
     :param changed: For a vote, the old and new value of each corrected form field.
     :param changes: The corrections, cell by cell. If there are many, they are in *changes_file*.
@@ -241,6 +249,7 @@ class Answer(Decision, Receipt):
     event = Event.ANSWER
 
     params_input: dict[str, Any] | None = None
+    encrypted: str | None = None
     comment: str | None = None
     level: int | None = None
     on_behalf_of: User | None = None

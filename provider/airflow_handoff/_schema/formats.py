@@ -48,6 +48,8 @@ UNDELIVERED = Format("record of failed deliveries", 2)
 AUDIT_ENTRY = Format("audit log entry", 2)
 #: The field ``recovery`` of an answer's or an outcome's entry. Entries of 0.7.0 and earlier have none.
 RECOVERY = Format("recovery record of an audit log entry", 1)
+#: The field ``encrypted`` of an answer's entry, which only an answer with masked values has.
+ENCRYPTED_ANSWER = Format("encrypted values of an answer", 1)
 #: Version 1 has six claims and version 2 has seven. Later versions must be objects with a ``version``.
 LINK_TOKEN = Format("signed link", 2)
 DELEGATIONS = Format("list of delegations", 1)

@@ -150,6 +150,11 @@ def is_complete_since(timestamp: datetime) -> bool:
         return session.scalar(select(Log.id).where(Log.dttm <= timestamp).limit(1)) is not None
 
 
+def can_encrypt() -> bool:
+    """Return whether Airflow has a Fernet key. Without one, :func:`encrypt_value` returns plain text."""
+    return bool(get_fernet().is_encrypted)
+
+
 def encrypt_value(value: Any) -> str:
     """Encrypt a JSON value with Airflow's Fernet key, to hide it from readers of the audit log."""
     return str(get_fernet().encrypt(json.dumps(value).encode()).decode())

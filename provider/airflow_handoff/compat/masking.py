@@ -12,6 +12,8 @@ from collections.abc import Callable, Collection, Mapping
 from typing import Any
 
 MASK = "***"
+#: Follows a masked cell that differs from an earlier one, which would otherwise look the same.
+CHANGED_SUFFIX = " (changed)"
 #: Deeper values are masked as a whole.
 _MAX_DEPTH = 100
 #: Names such as ``token_count`` and ``secret_id``, and those in the usage report of a language model.

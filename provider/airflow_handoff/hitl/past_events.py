@@ -12,7 +12,7 @@ from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any, Literal
 
 from airflow_handoff.hitl.digest import V2_PREFIX
-from airflow_handoff.hitl.question import COMMENT, Answer, Respondent
+from airflow_handoff.hitl.question import COMMENT, REJECT, Answer, Respondent
 from airflow_handoff.hitl.state import Delegation, RequestState
 from airflow_handoff.hitl.validation import Accepted
 from airflow_handoff.hitl.verdict import Counted, evaluate_event
@@ -60,7 +60,7 @@ class PastEvent:
     :param is_repeated: Whether an earlier call showed the same question at the time.
     :param is_correction: Whether the answer has changed a form value.
     :param rejects: Whether the answer has rejected the request or its round, by the rules at the time.
-    :param lacks_values: Whether its form values are unknown, so that it cannot count.
+    :param lacks_values: Whether its form values are unknown, so that only a rejection can count.
     :param timeout_outcome: How a timeout has ended the request, and *error_name* how it failed the task.
     """
 
@@ -192,7 +192,10 @@ class PastEvent:
     def evaluate(self, state: RequestState) -> Accepted | Counted | None:
         """Evaluate the answer against *state*. Return ``None`` if it does not count."""
         answer = self.answer
-        if not self.is_countable or not self.matches_question(state):
+        # A rejection releases no values. One without a channel is known only from an outcome.
+        is_rejection = state.kind == "approval" and answer.chosen_options == (REJECT,)
+        needs_no_values = self.kind == "answer" and is_rejection and bool(answer.channel)
+        if not (self.is_countable or needs_no_values) or not self.matches_question(state):
             return None
         responded_at = answer.responded_at or datetime.now(timezone.utc)
         decision = evaluate_event(self.restore_state(state), answer, responded_at)

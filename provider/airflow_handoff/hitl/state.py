@@ -275,6 +275,7 @@ class ShownResult(_FrozenModel):
     :param stored_digest: The digest of the proposed result without its computed fields, which may depend on
         the day. Before 0.4, requests have none, and their result was not compared with its XCom.
     :param attached: The fields that are in an attachment, because they are too large for *value*.
+    :param proposed_value: *value* before any correction, if it had masks and has changed since.
     """
 
     value: str | None = None
@@ -289,6 +290,7 @@ class ShownResult(_FrozenModel):
     not_secret: tuple[str, ...] = ()
     stored_digest: str | None = None
     attached: AttachedFields | None = None
+    proposed_value: str | None = None
 
     @property
     def is_correctable(self) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from datetime import datetime
 from itertools import chain
 
@@ -48,7 +48,9 @@ class VoteProgress(BaseModel):
     sentence: str
 
 
-def compute_progress(state: RequestState, now: datetime | None = None) -> VoteProgress | None:
+def compute_progress(
+    state: RequestState, now: datetime | None = None, *, secret_fields: Collection[str] = ()
+) -> VoteProgress | None:
     """Return the voting progress, or ``None`` unless the request is an approval with a policy.
 
     :param now: The time for which to compute the escalation level. Defaults to the stored level.
@@ -76,23 +78,28 @@ def compute_progress(state: RequestState, now: datetime | None = None) -> VotePr
         ),
         on_timeout=rules.on_timeout,
         round=state.round,
-        sentence=describe_tally(state) + needs_sentence,
+        sentence=describe_tally(state, secret_fields) + needs_sentence,
     )
 
 
-def describe_cast_votes(state: RequestState, *, with_changes: bool = True) -> str:
-    """List the votes with their corrections: ``ada approved, bob rejected``."""
+def describe_cast_votes(
+    state: RequestState, secret_fields: Collection[str] = (), *, with_changes: bool = True
+) -> str:
+    """List the votes with their corrections: ``ada approved, bob rejected``.
+
+    :param secret_fields: The fields whose corrections are named without their values.
+    """
     if not with_changes:
         return ", ".join(f"{name_voter(vote)} {vote.verb}" for vote in state.votes)
     return ", ".join(
-        f"{name_voter(vote)} {vote.verb}{_describe_changes(state, _include_own_corrections(state, vote))}"
+        f"{name_voter(vote)} {vote.verb}{_describe_changes(state, vote, secret_fields)}"
         for vote in state.votes
     )
 
 
-def describe_tally(state: RequestState) -> str:
+def describe_tally(state: RequestState, secret_fields: Collection[str] = ()) -> str:
     """Describe the votes so far: ``1 of 2: ada approved.``"""
-    summary = describe_cast_votes(state) or "no votes yet"
+    summary = describe_cast_votes(state, secret_fields) or "no votes yet"
     rules = state.policy or Rules()
     return f"{count_filled_slots(rules, state.votes)} of {needed_approvals(rules)}: {summary}."
 
@@ -245,12 +252,12 @@ def name_voter(vote: Vote, format_name: Callable[[str], str] = str, *, in_list: 
     return format_actor(name, delegator, in_list=in_list)
 
 
-def _describe_changes(state: RequestState, vote: Vote) -> str:
+def _describe_changes(state: RequestState, vote: Vote, secret_fields: Collection[str]) -> str:
     if not vote.changed:
         return ""
     from airflow_handoff.hitl.presentation.corrections import describe_changes
 
-    return describe_changes(state, vote)
+    return describe_changes(state, _include_own_corrections(state, vote), secret_fields)
 
 
 def _spell_number(count: int) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -386,8 +387,7 @@ class _NotificationBuilder:
         conf_text = rendering.render_value(run_conf, CANONICAL) if run_conf else ""
         self._conf = conf_text if len(conf_text) <= MAX_CONF_CHARS else ""
         self.is_open = self._event["event"] not in CLOSING_EVENTS
-        self._body = content.render_body(state, is_open=self.is_open)
-        self._body_text = markdown.render_text(self._body, limit=None)
+        self._get_body = functools.cache(self._render_body)
         self._deadline = content.compute_deadline(state, context)
         self._logical_date = content.format_logical_date(self._dag_run)
         self._form = content.render_form_values(state, self._event)
@@ -402,6 +402,11 @@ class _NotificationBuilder:
         )
         self._at_deadline = self._description.describe_timeout()
         self._note = context.get("handoff_note")
+
+    def _render_body(self, *, is_shared: bool) -> tuple[str, str]:
+        """Return the body in Markdown and as plain text."""
+        body = content.render_body(self._state, is_open=self.is_open, is_shared=is_shared)
+        return body, markdown.render_text(body, limit=None)
 
     def build(self, person: Respondent | None, address: str, keys: LinkKeys | None) -> Notification:
         state = self._state
@@ -433,13 +438,14 @@ class _NotificationBuilder:
         omission = ""
         if self.is_open:
             omission = content.describe_omission(state, shows_form=person is not None)
+        body, body_text = self._get_body(is_shared=person is None)
         facts = {
             **task_key,
             "try_number": state.try_number,
             "approval_key": state.approval_key,
             "kind": state.kind,
             "subject": question.subject,
-            "body": self._body if state.table and question.body else question.body,
+            "body": content.select_webhook_body(state, body, is_shared=person is None),
             "files": [{"name": file.name, "size": file.size} for file in state.attachments],
             "omission": omission,
             "options": list(question.options),
@@ -460,7 +466,7 @@ class _NotificationBuilder:
             person=person,
             address=address,
             subject=question.subject,
-            body=self._body,
+            body=body,
             options=question.options,
             page=page,
             link=link,
@@ -474,7 +480,7 @@ class _NotificationBuilder:
             news=news,
             is_open=is_open,
             on_behalf_of=delegator,
-            body_text=self._body_text,
+            body_text=body_text,
             started_by=self._started_by,
             started_at=started_at,
             run_page=links.join_url(

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._text import capitalize_first
 from airflow_handoff.compat import secrets
-from airflow_handoff.hitl import PATCH_FIELDS
+from airflow_handoff.hitl import PATCH_FIELDS, masking
 from airflow_handoff.hitl.approvers import join_with_and, list_users_at_level
 from airflow_handoff.hitl.fields import display, resolve_field_type
 from airflow_handoff.hitl.presentation import result
@@ -49,11 +49,24 @@ def format_logical_date(run: Any) -> str:
     return f"{timestamp:%Y-%m-%d %H:%M %Z}"
 
 
-def render_body(state: RequestState, *, is_open: bool) -> str:
+def render_body(state: RequestState, *, is_open: bool, is_shared: bool = False) -> str:
     """Return the body in Markdown. A closed request is quoted as it was asked."""
     if not is_open and _form_repeats_result(state):
         return ""
-    return result.render_message_body(state)
+    return result.render_shared_body(state) if is_shared else result.render_message_body(state)
+
+
+def select_webhook_body(state: RequestState, message_body: str, *, is_shared: bool) -> str | None:
+    """Return the body as the task has it, unless that has more than the recipient may get."""
+    body = state.question.body
+    if body and (state.table or (is_shared and _form_repeats_result(state))):
+        return message_body
+    return result.mask_body(body, state.result)
+
+
+def build_masker(state: RequestState) -> display.Redact:
+    """Return the form's masker for this task process."""
+    return masking.build_form_masker(secrets.redact_in_task, state.question.form, state)
 
 
 def _form_repeats_result(state: RequestState) -> bool:
@@ -71,7 +84,7 @@ def describe_omission(state: RequestState, *, shows_form: bool) -> str:
         parts = {"rows": state.table, "attachments": state.attachments}
         missing_parts = " or ".join(name for name, part in parts.items() if part)
         return f"This message does not include the {missing_parts}. Open the request to review them."
-    if result.list_keys_shown_as_form_values(state) and not shows_form:
+    if _form_repeats_result(state) and not shows_form:
         return INCOMPLETE_NOTICE
     return ""
 
@@ -91,7 +104,7 @@ def render_form_values(state: RequestState, event: Mapping[str, Any]) -> str:
     values = {
         name: value for name, value in _drop_patch_and_comment(state, values).items() if name not in omitted
     }
-    parts = [display.format_as_markdown(form, secrets.redact_in_task(values), _FORMATS)]
+    parts = [display.format_as_markdown(form, build_masker(state)(values), _FORMATS)]
     if shown_result and repeats_result and not is_open:
         parts = [result.render_result(shown_result, _FORMATS), result.render_table_and_files(state), *parts]
     elif repeats_result and omitted:
@@ -116,7 +129,7 @@ def describe_final_changes(state: RequestState, event: Mapping[str, Any]) -> lis
     before = display.recover_original_values(form, list_current_votes(state))
     after = event.get("values") or {}
     changes = display.format_changes(
-        form, _drop_patch_and_comment(state, before), after, _FORMATS, secrets.redact_in_task
+        form, _drop_patch_and_comment(state, before), after, _FORMATS, build_masker(state)
     )
     if changes and result.is_hidden_from_messages(state):
         return ["The values were corrected."]
@@ -147,10 +160,13 @@ def describe_event(
     user: Respondent | None,
     format_name: NameFormatter,
 ) -> Announcement:
-    """Describe an event to *user*, who is the recipient or the recipient's delegator."""
+    """Describe an event to *user*: the recipient or their delegator, or ``None`` for a shared channel."""
     if closing := _describe_closing(state, event):
         return closing
-    progress_lines = _describe_progress(description, format_name)
+    secret_fields = (
+        masking.list_secret_corrections(secrets.redact_in_task, state) if user else state.question.form
+    )
+    progress_lines = _describe_progress(description, format_name, secret_fields)
     if event["event"] == "reminded":
         return "Reminder", ("This request is still waiting for an answer.", *progress_lines)
     has_lost_approval = user is not None and _has_lost_approval(state, user)
@@ -163,14 +179,22 @@ def describe_event(
         if result.is_hidden_from_messages(state):  # A validator's message may quote the result.
             return "Still open", ("Your answer was not accepted: open the request to see why.",)
         return "Still open", (f"Your answer was not accepted: {' '.join(invalid.reasons)}",)
-    hidden = result.get_correction_field_names(state) if result.is_hidden_from_messages(state) else ()
-    changes = authors.describe_corrections(state, _FORMATS, secrets.redact_in_task, hidden)
+    changes = _describe_corrections(state, is_shared=user is None)
     if changes or state.round > 1:
         lines = [*_truncate_changes(changes), *_quote_change_request(state)]
         if has_lost_approval:
             lines.append("Your approval no longer counts, because it was given before this change.")
         return "Changed", (*lines, *_describe_progress(description, format_name, with_changes=False))
     return "", progress_lines
+
+
+def _describe_corrections(state: RequestState, *, is_shared: bool) -> tuple[str, ...]:
+    hidden: Collection[str] = ()
+    if result.is_hidden_from_messages(state):
+        hidden = state.question.form if is_shared else result.get_correction_field_names(state)
+    elif is_shared:
+        return authors.name_corrections(state)
+    return authors.describe_corrections(state, _FORMATS, build_masker(state), hidden)
 
 
 def _has_lost_approval(state: RequestState, user: Respondent) -> bool:
@@ -180,14 +204,19 @@ def _has_lost_approval(state: RequestState, user: Respondent) -> bool:
 
 
 def _describe_progress(
-    description: Description, format_name: NameFormatter, *, with_changes: bool = True
+    description: Description,
+    format_name: NameFormatter,
+    secret_fields: Collection[str] = (),
+    *,
+    with_changes: bool = True,
 ) -> tuple[str, ...]:
     """Describe who has voted, who is still needed and who tried to answer, except for a plain question."""
     checklist = description.checklist
     lines = []
     if checklist is not None and description.state is not None and not checklist.is_single_answer:
         if description.replies:
-            lines.append(f"{describe_cast_votes(description.state, with_changes=with_changes)}.")
+            votes = describe_cast_votes(description.state, secret_fields, with_changes=with_changes)
+            lines.append(f"{votes}.")
         elif checklist.required > 1:
             lines.append(f"This request needs {checklist.required} approvals.")
         lines.append(f"{description.describe_status(format_name).text.removesuffix('.')}.")

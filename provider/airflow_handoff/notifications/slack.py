@@ -7,7 +7,6 @@ import re
 from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Any
 
-from airflow_handoff.compat import secrets
 from airflow_handoff.compat.providers import require_provider
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates
 from airflow_handoff.hitl.delivery import slack
@@ -29,7 +28,7 @@ from airflow_handoff.notifications.base import (
     RequestNotifier,
 )
 from airflow_handoff.notifications.builder import Notification, build_notifications, get_request_state
-from airflow_handoff.notifications.content import INCOMPLETE_NOTICE, build_forwarding_warning
+from airflow_handoff.notifications.content import INCOMPLETE_NOTICE, build_forwarding_warning, build_masker
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -212,7 +211,11 @@ def _can_answer(state: RequestState, notification: Notification, body: str) -> b
         shows_result = notification.body_text in body or notification.body in body
         if not shows_result or is_hidden_from_messages(state):
             return False
-    fits = slack.can_answer(state) and not slack.shows_secret(state.question, secrets.redact_in_task)
+        # A shared channel has the correctable values only in inputs, which hide invisible characters.
+        inputs_show_all = state.result.markdown or state.result.in_form == state.result.edited
+        if notification.person is None and not inputs_show_all:
+            return False
+    fits = slack.can_answer(state) and not slack.shows_secret(state.question, build_masker(state))
     return notification.is_open and fits
 
 

@@ -26,9 +26,15 @@ from airflow_handoff.compat.structure import MappedOperator, add_mapped_task_che
 from airflow_handoff.compat.taskflow import DecoratedOperator, task_decorator_factory
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import PATCH_FIELDS, digest
+from airflow_handoff.hitl.masking import add_shown_values
 from airflow_handoff.hitl.policy import CONTINUE
 from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
-from airflow_handoff.hitl.presentation.result import ENGLISH, get_correction_field_names, render_result
+from airflow_handoff.hitl.presentation.result import (
+    ENGLISH,
+    get_correction_field_names,
+    mask_body,
+    render_result,
+)
 from airflow_handoff.hitl.question import Answer, FormField
 from airflow_handoff.hitl.question import Question as AskedQuestion
 from airflow_handoff.hitl.state import RequestState
@@ -414,6 +420,13 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
             )
         overrides["body"] = result if is_text else render_result(shown_result, ENGLISH)
         return Question(**overrides), stored_proposal
+
+    def _expose_question(self, state: RequestState) -> Mapping[str, Any]:
+        row_params = super()._expose_question(state)
+        if state.result is None:
+            return row_params
+        self.body = mask_body(state.question.body, state.result)
+        return add_shown_values(row_params, state.result)
 
     def _apply_corrections(
         self, runner: RequestRunner, state: RequestState, values: Mapping[str, Any]

@@ -217,6 +217,6 @@ def test_the_layout_in_v2_digests_is_unchanged() -> None:
         "text": "a\nb",
         "odd": [{"a": 1}, {"b": None}],
     }
-    body = render_result(display.build_shown_result(result, is_private=False, markdown=False), ENGLISH)
+    body = render_result(display.build_shown_result(result, {}, is_private=False, markdown=False), ENGLISH)
     expected = "ea86146d52086400f4da0d1bb0d236e128f0375c296c3fff43039fc191989432"
     assert hashlib.sha256(body.encode()).hexdigest() == expected

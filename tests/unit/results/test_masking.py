@@ -3,9 +3,36 @@
 from __future__ import annotations
 
 import pytest
+from airflow.sdk._shared.secrets_masker import mask_secret
+from dev.process_state import create_process_state, switch_process
+from pydantic import BaseModel, Field, computed_field
 from tests.unit.results.approvals import Approval
 
-from airflow_handoff.server.services.audit import masking
+from airflow_handoff.compat.secrets import redact_on_server
+from airflow_handoff.hitl.masking import build_form_masker
+from airflow_handoff.hitl.question import FormField
+from airflow_handoff.hitl.shown_masks import ShownMasks
+
+SECRET = "made-up:secret"
+PIN = {"type": "string", "format": "password"}
+
+
+class Job(BaseModel):
+    """Only its calculated field has the secret."""
+
+    name: str = "load"
+    size: int = 1
+
+    @computed_field
+    def command(self) -> str:
+        """Build new text around the secret after each correction."""
+        return f"load -n {self.size} -p {SECRET}"
+
+
+class Card(BaseModel):
+    """Its field is secret only because of its format."""
+
+    pin: str = Field(json_schema_extra={"format": "password"})
 
 
 @pytest.mark.parametrize(
@@ -31,4 +58,71 @@ def test_counts_and_flags_are_shown_and_secrets_are_not(driver, name, value, exp
     """The rule is the same for fields and columns."""
     assert Approval(driver, {name: value}).shown == {name: expected}
     assert Approval(driver, [{"id": 1, name: value}], row_key="id").shown[0][name] == expected
-    assert masking.mask_values({name: value}) == {name: expected}
+    assert build_form_masker(redact_on_server, {})({name: value}) == {name: expected}
+
+
+@pytest.mark.parametrize(
+    ("schema", "value", "expected"),
+    [
+        (PIN, "1234", "***"),
+        (PIN, "", ""),
+        (PIN, {"wrong": "type"}, "***"),
+        ({"anyOf": [PIN, {"type": "null"}]}, "1234", "***"),
+        ({"items": {"properties": {"pin": PIN}}}, [{"pin": "1", "by": "a"}], [{"pin": "***", "by": "a"}]),
+        ({"prefixItems": [{}, PIN]}, ["a", "1", "b"], ["a", "***", "b"]),
+        ({"additionalProperties": {"$ref": "#/$defs/p"}, "$defs": {"p": PIN}}, {"a": "1"}, {"a": "***"}),
+    ],
+)
+def test_the_password_format_is_masked_at_any_depth(schema, value, expected):
+    """An empty field has nothing to hide."""
+    mask_values = build_form_masker(redact_on_server, {"card": FormField("card", schema)})
+    assert mask_values({"card": value}) == {"card": expected}
+
+
+def test_the_key_of_a_row_is_not_a_sensitive_name():
+    """Its columns are."""
+    masked = build_form_masker(redact_on_server, {})({"row_changes": {"Secretary": {"pay": 1, "token": "a"}}})
+    assert masked == {"row_changes": {"Secretary": {"pay": 1, "token": "***"}}}
+
+
+@pytest.mark.parametrize(
+    ("real", "shown", "later", "expected"),
+    [
+        ("u:abcde@h/vwxyz", "u:***@h/***", ["vwxyz abcde"], ["*** ***"]),
+        (["x", "abcde"], ["***", "x"], ["abcde", "x"], ["***", "x"]),
+        ("**abcde**", "*******", "see abcde", "see ***"),
+        ("***bold***", "***bold***", "***bolder***", "***bolder***"),
+        ("tuesday abcde", "monday ***", "tuesday abcde", "monday ***"),
+    ],
+)
+def test_a_secret_is_recognized_from_its_mask(real, shown, later, expected):
+    """It may have moved, and asterisks may be ordinary text."""
+    assert ShownMasks(real, shown).mask_value(later) == expected
+
+
+@pytest.mark.parametrize("is_table", [False, True])
+def test_a_calculated_value_keeps_its_mask_through_corrections(driver, is_table):
+    """Each vote is counted by a process that has not read the secret."""
+
+    def propose():
+        mask_secret(SECRET)
+        return {"jobs": [Job()]} if is_table else Job()
+
+    arguments = {"row_key": "jobs.name", "edit": ["jobs.size"]} if is_table else {"edit": ["size"]}
+    returns = dict[str, list[Job]] if is_table else Job
+    worker = create_process_state()
+    with switch_process(worker):
+        approval = Approval(driver, propose, returns, required_approvals=2, **arguments)
+    classes = {key: value for key, value in worker.items() if "_extra_allowed" in key}
+    for size, user in enumerate(("ada", "bob", "cleo"), 2):
+        values = {"row_changes": {"load": {"size": size}}} if is_table else {"size": size}
+        with switch_process(create_process_state() | classes):
+            shown = approval.approve(user, **values).shown
+        assert (shown[0] if is_table else shown)["command"] == f"load -n {size} -p ***"
+
+
+def test_a_correctable_field_with_the_password_format_is_masked_in_the_result(driver):
+    """Its input and the released result are real."""
+    approval = Approval(driver, Card(pin="1234"), Card, edit=True)
+    assert (approval.shown, approval.state.question.form["pin"].value) == ({"pin": "***"}, "1234")
+    assert (approval.approve(pin="5678").recorded, approval.released.pin) == ({"pin": "***"}, "5678")

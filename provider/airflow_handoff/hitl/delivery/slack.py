@@ -55,7 +55,7 @@ def can_answer(state: RequestState) -> bool:
 def shows_secret(question: Question, redact: Callable[[Any], Any]) -> bool:
     """Return whether a modal would send a secret to or through Slack.
 
-    :param redact: Masks known secrets and the values of sensitive names.
+    :param redact: The form's masker.
     """
     values = {name: str(field.value or "-") for name, field in question.form.items()}
     return bool(redact(dict(values)) != values)

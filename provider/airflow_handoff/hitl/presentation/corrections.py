@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
+from collections.abc import Collection
 
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.approvers import join_with_and
@@ -18,7 +19,7 @@ _MAX_CHANGES = 5
 _PLAIN_CONTROLS = ("number", "date", "time", "boolean", "choice")
 
 
-def describe_changes(state: RequestState, vote: Vote) -> str:
+def describe_changes(state: RequestState, vote: Vote, secret_fields: Collection[str]) -> str:
     """Describe a vote's corrections: `` with amount 300 instead of 500``."""
     # The sentence is also sent in messages, and text could be a secret.
     hidden = get_correction_field_names(state) if is_hidden_from_messages(state) else ()
@@ -32,7 +33,7 @@ def describe_changes(state: RequestState, vote: Vote) -> str:
     for name, (old_value, new_value) in vote.changed.items():
         if state.table and name in PATCH_FIELDS:
             continue
-        if name in printable_fields:
+        if name in printable_fields and name not in secret_fields:
             changes.append(f"{name} {_describe_new_value(new_value, old_value)}")
         else:
             changes.append(f"{name} corrected")

@@ -7,6 +7,7 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
+from airflow_handoff.compat.masking import MASK
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import Formats, rendering
 from airflow_handoff.hitl.fields.numbers import format_count, format_row_count
@@ -67,6 +68,18 @@ def get_description(state: RequestState) -> str:
     if result is None or result.is_private:
         return state.question.body or ""
     return result.notice
+
+
+def mask_body(body: str | None, result: ShownResult | None) -> str | None:
+    """Return a question's body with the masks of its result. A text result is its own body, unmasked."""
+    if not body or result is None or result.is_private:
+        return body
+    proposed = json.loads(result.proposed_value or result.value or "null")
+    if isinstance(proposed, dict) and proposed.keys() == {"value"}:  # A text that can be corrected.
+        proposed = proposed["value"]
+    if isinstance(proposed, str) and MASK in proposed:
+        return _join_paragraphs(result.notice, proposed)
+    return body
 
 
 def describe_row_counts(table: ShownTable, formats: Formats = ENGLISH) -> str:
@@ -154,6 +167,20 @@ def render_message_body(state: RequestState) -> str:
     if state.result is not None and not is_hidden_from_messages(state):
         result_text = render_result(state.result, ENGLISH, list_keys_shown_as_form_values(state))
     return _join_paragraphs(get_description(state), result_text, render_table_and_files(state))
+
+
+def render_shared_body(state: RequestState) -> str:
+    """Return the body for a shared channel, which gets no value that approvers can correct."""
+    result = state.result
+    if result is None or is_hidden_from_messages(state):
+        return render_message_body(state)
+    result_text = "" if result.markdown and result.edited else render_result(result, ENGLISH, result.edited)
+    table = result.table
+    if table and table.editable:
+        table = table.model_copy(update={"changes": (), "change_count": 0})
+    summary = _render_table_summary(table, with_rows=False)
+    files = _render_file_list(state.attachments, with_hashes=False)
+    return _join_paragraphs(get_description(state), result_text, summary, files)
 
 
 def render_table_and_files(state: RequestState) -> str:

@@ -150,6 +150,18 @@ def describe_corrections(
     return tuple(dict.fromkeys(lines))
 
 
+def name_corrections(state: RequestState) -> tuple[str, ...]:
+    """Say who has corrected which fields and rows in this round, without their values."""
+    votes = [vote for vote in list_current_votes(state) if vote.changed]
+    lines = _describe_row_corrections(votes[-1]) if votes and state.table else []
+    form_type = correction.build_form_type(state.question.form)
+    for vote in votes:
+        author = _format_author(Correction("changed", field="").attribute_to(vote))
+        names = [name for name in vote.changed if not (state.table and name in PATCH_FIELDS)]
+        lines += [f"{author} changed {form_type.get_member_type(name).format_label(name)}." for name in names]
+    return tuple(dict.fromkeys(lines))
+
+
 def _describe_row_corrections(vote: Vote) -> list[str]:
     columns_by_row: dict[tuple[str, str, str], list[str]] = {}
     for change in correction.list_patch_corrections(vote):

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Literal, NamedTuple
 
+from airflow_handoff.compat.masking import MASK
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import rendering
 from airflow_handoff.hitl.fields.alignment import align_items
@@ -19,7 +20,6 @@ Form = Mapping[str, FormField]
 #: Masks the secrets in some form values.
 Redact = Callable[[Mapping[str, Any]], Mapping[str, Any]]
 Action = Literal["changed", "added", "removed", "excluded", "restored", "calculated"]
-MASK = "***"
 _ANY_VALUE = FieldType(schema={})
 _TEXT = resolve_schema_type({"type": "string"})
 

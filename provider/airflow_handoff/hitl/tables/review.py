@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
 from airflow_handoff._text import shorten_text
+from airflow_handoff.compat.masking import CHANGED_SUFFIX, MASK
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import FieldType, Formats, rendering, resolve_schema_type
 from airflow_handoff.hitl.fields.base import to_text
@@ -21,7 +22,7 @@ from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.presentation.text import reveal_invisible
 from airflow_handoff.hitl.question import REJECT, Answer, FormField
 from airflow_handoff.hitl.state import ShownTable
-from airflow_handoff.hitl.tables.correction import MASK, Action, Correction
+from airflow_handoff.hitl.tables.correction import Action, Correction
 from airflow_handoff.hitl.validation import MAX_REASONS, Refused
 from airflow_handoff.hitl.values import find_input_errors
 
@@ -134,7 +135,9 @@ class Review:
         if key not in self.proposed:
             return (self.before or {})[key]
         cells = patch.changes.get(key)
-        is_calculated = cells == self.patch.changes.get(key) and key not in self.patch.excluded
+        is_calculated = (
+            _are_stored_cells(cells, self.patch.changes.get(key)) and key not in self.patch.excluded
+        )
         if is_calculated and key in self.released:
             return self.released[key]
         return {**self.proposed[key], **(cells or {})}
@@ -320,3 +323,12 @@ class Review:
     def format_row_label(self, key: str) -> str:
         """Return how messages refer to a row."""
         return reveal_invisible(key) if self.table.key else f"Row {key}"
+
+
+def _are_stored_cells(cells: Row | None, stored_cells: Row | None) -> bool:
+    """Compare the corrections of a row with those in the file of its patch, which has secrets masked."""
+    if not cells or not stored_cells or cells.keys() != stored_cells.keys():
+        return cells == stored_cells
+    return all(
+        cells[name] == cell or str(cell).endswith(CHANGED_SUFFIX) for name, cell in stored_cells.items()
+    )

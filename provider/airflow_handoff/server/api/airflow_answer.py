@@ -18,6 +18,7 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries
 from airflow_handoff._store import audit_log, records
 from airflow_handoff._store.records import TaskKey
+from airflow_handoff.compat import secrets
 from airflow_handoff.server.api.rest import create_app
 from airflow_handoff.server.caller import Client, User
 from airflow_handoff.server.errors import ApiError, ProblemResponse
@@ -27,7 +28,7 @@ from airflow_handoff.server.services.answers import shown_question
 from airflow_handoff.server.services.answers.answer import AnswerService
 from airflow_handoff.server.services.answers.shown_question import ShownQuestion
 from airflow_handoff.server.services.answers.validation import Submission
-from airflow_handoff.server.services.audit import masking
+from airflow_handoff.server.services.request import StoredRequest
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
@@ -63,7 +64,7 @@ async def _receive_airflow_answer(
         if not shown_question.is_from_browser_page(request.headers):
             raise
         # The Airflow UI shows only the status code, so store the message until it reloads the request.
-        await run_in_threadpool(airflow_ui.record_answer_error, task_key, str(user.get_name()), error)
+        await run_in_threadpool(airflow_ui.record_answer_error, task_key, str(user.get_name()), error, inputs)
         response: Response = ProblemResponse.from_error(error)
         response.headers.append("set-cookie", airflow_ui.build_error_cookie(error.detail, path))
         return response
@@ -97,7 +98,10 @@ def _record_refusal(request: Request, user: BaseUser, body: bytes) -> None:
         region = records.Region.from_mapping(request.query_params)
         record = records.read_request(dag_id, run_id, task_id, int(index), region)
         about = record or TaskKey(dag_id, run_id, task_id, int(index))
-        values = masking.mask_values({name: content[name] for name in names})
+        values = secrets.redact_on_server({name: content[name] for name in names})
+        if record and isinstance(content.get("params_input"), dict):
+            mask_values = StoredRequest.from_record_ignoring_errors(record).build_masker()
+            values["params_input"] = mask_values(content["params_input"])
         details = entries.AirflowAnswer(**values, map_index=int(index), refused=True)
         username = str(user.get_name())
         audit_log.append_entry(details, about, username, apiserver.get_display_name(user))

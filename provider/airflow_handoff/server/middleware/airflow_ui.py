@@ -186,10 +186,15 @@ def _read_error_cookie(request: Request) -> str:
         return ""
 
 
-def record_answer_error(task_key: TaskKey, username: str, error: ApiError) -> None:
+def record_answer_error(task_key: TaskKey, username: str, error: ApiError, values: Mapping[str, Any]) -> None:
     """Write the error to the task's audit log. Blocks on the database."""
     details = entries.InvalidAnswer(channel="airflow", code=error.code, reason=error.detail)
     try:
+        record = records.read_request(*task_key) if error.status == 400 else None
+        if record and StoredRequest.from_record_ignoring_errors(record).build_masker()(values) != values:
+            details.reason = (
+                "The answer is invalid. The reason is not recorded, because it may quote a secret."
+            )
         audit_log.append_entry(details, task_key, username)
     except Exception:
         log.warning(

@@ -14,14 +14,17 @@ from pydantic import ValidationError
 from airflow_handoff._schema.envelopes import strip_envelopes, unwrap_mapping
 from airflow_handoff._store import answers, dags, records
 from airflow_handoff._store.records import SUSPENDED_STATES, RequestRecord, TaskKey
+from airflow_handoff.compat import secrets
 from airflow_handoff.exceptions import HandoffError, UnknownStateVersion
 from airflow_handoff.hitl import approvers, events, votes
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.intake import ACCEPTING_PHASES, WOKEN_PHASES, TaskPhase
+from airflow_handoff.hitl.masking import build_form_masker
 from airflow_handoff.hitl.presentation.result import ENGLISH, render_full_body
 from airflow_handoff.hitl.question import COMMENT, Answer, FormField, Question, Respondent
 from airflow_handoff.hitl.recovery import Call
-from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.state import RequestState, ShownResult
+from airflow_handoff.hitl.tables.correction import Redact
 from airflow_handoff.hitl.validation import Refused
 from airflow_handoff.hitl.verdict import Approved, Counted, Decision, Rejected, apply_decision, evaluate_event
 from airflow_handoff.server.errors import ApiError
@@ -395,6 +398,16 @@ class StoredRequest:
         if self.state and self.state.digest:
             return self.state.digest
         return self.question.digest
+
+    def build_masker(self, result: ShownResult | None = None) -> Redact:
+        """Return the form's masker for the API server.
+
+        :param result: The result of a request that has no state any more, for its ``not_secret``.
+        """
+        form = self.question.form if self.state or self.record.row else {}
+        return build_form_masker(
+            secrets.redact_on_server, form, self.state, result.not_secret if result else ()
+        )
 
     def render_body_and_result(self, formats: Formats = ENGLISH) -> str:
         """Return the body and any result in Markdown."""

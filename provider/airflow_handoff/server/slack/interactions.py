@@ -17,7 +17,6 @@ from airflow_handoff._airflow.slack import get_client_and_workspaces
 from airflow_handoff._schema import keys
 from airflow_handoff._store import records
 from airflow_handoff._text import capitalize_first
-from airflow_handoff.compat import secrets
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates
 from airflow_handoff.hitl.comments import choose_comment_box
 from airflow_handoff.hitl.delivery import slack
@@ -219,7 +218,7 @@ def _open_modal(client: Any, interaction: Interaction) -> None:
         click = interaction.click
         if set(restriction.options) >= set(request.question.options):
             raise ApiError(403, restriction.reason)
-        if slack.shows_secret(request.question, secrets.redact_on_server):
+        if slack.shows_secret(request.question, request.build_masker()):
             raise ApiError(409, "This form contains a secret. Open the request to answer it.")
         rules = request.state and request.state.policy
         needs_comment = bool(rules and rules.comment == "required")

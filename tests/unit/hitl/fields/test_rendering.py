@@ -21,7 +21,7 @@ READERS = {"html": lambda source: results.text_of(render_html(source)), "text": 
 
 def source(value, formats=ENGLISH):
     """Render a result."""
-    return render_result(build_shown_result(value, is_private=False, markdown=False), formats)
+    return render_result(build_shown_result(value, {}, is_private=False, markdown=False), formats)
 
 
 def test_result_as_a_table():

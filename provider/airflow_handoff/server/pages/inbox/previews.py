@@ -17,7 +17,6 @@ from airflow_handoff.hitl.presentation.result import (
 from airflow_handoff.hitl.presentation.table_sums import describe_sums, parse_sums
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables import authors
-from airflow_handoff.server.services.audit import masking
 from airflow_handoff.server.services.request import StoredRequest
 
 
@@ -54,7 +53,7 @@ def build_preview(request: StoredRequest, formats: Formats) -> str:
     if not is_outdated:
         parts.append(render_preview(text[:MAX_SOURCE_CHARS]))
     result_fields = get_correction_field_names(state) if state and result and not result.is_outdated else ()
-    mask_secrets = masking.build_form_masker(question.form, result)
+    mask_secrets = request.build_masker()
     for name, field in question.form.items():
         if name not in result_fields and isinstance(field.value, str | int | float) and field.value != "":
             kind = resolve_field_type(field)

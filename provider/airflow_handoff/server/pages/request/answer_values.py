@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from airflow_handoff.compat import secrets
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import Formats, display, rendering, resolve_field_type
 from airflow_handoff.hitl.fields.numbers import format_row_count
+from airflow_handoff.hitl.masking import build_form_masker
 from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.question import COMMENT
-from airflow_handoff.server.services.audit import masking
 
 _MAX_LINE_CHARS = 160
 _MAX_PART_CHARS = 100
@@ -44,7 +45,7 @@ def describe_values(
     """
     defaults = display.get_default_values(form)
     values = {**defaults, **entered}
-    masked_values = masking.build_form_masker(form)(values)
+    masked_values = build_form_masker(secrets.redact_on_server, form)(values)
     replaced, filled, unchanged = [], [], []
     for name, field in form.items():
         value = values.get(name)

@@ -19,7 +19,7 @@ from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.server.pages.html import render_markdown
 from airflow_handoff.server.pages.request.controls import Form, TableControl
-from airflow_handoff.server.services.audit import masking, reading, snapshots
+from airflow_handoff.server.services.audit import reading, snapshots
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 
 #: The HITL row of a closed request has a body and a result.
@@ -69,7 +69,7 @@ def build_content(
     }
     page: dict[str, Any] = {"submitted": ""}
     if not is_pending:
-        masked_values = masking.build_form_masker(form, state.result if state else None)(listed_values)
+        masked_values = request.build_masker()(listed_values)
         page["submitted"] = render_markdown(
             display.format_as_markdown(form, masked_values, formats, numbered=True)
         )
@@ -86,8 +86,7 @@ def build_content(
 def list_secret_fields(request: StoredRequest) -> list[str]:
     """Return the form fields whose current value has a secret."""
     values = display.get_default_values(request.question.form)
-    shown_result = request.state.result if request.state else None
-    masked_values = masking.build_form_masker(request.question.form, shown_result)(values)
+    masked_values = request.build_masker()(values)
     return [name for name, value in values.items() if value and masked_values[name] != value]
 
 

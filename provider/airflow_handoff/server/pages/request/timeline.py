@@ -20,6 +20,7 @@ from airflow_handoff._store.tickets import WITHDRAWAL_KEY
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.approvers import compute_escalation_level, list_escalation_times
 from airflow_handoff.hitl.fields import Formats, display
+from airflow_handoff.hitl.masking import mask_correction
 from airflow_handoff.hitl.presentation import channels
 from airflow_handoff.hitl.presentation.result import ENGLISH
 from airflow_handoff.hitl.presentation.status import describe_choice
@@ -29,7 +30,7 @@ from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.server.models import TimelineEvent
 from airflow_handoff.server.pages.table.index import load_table
 from airflow_handoff.server.pages.task_facts import read_requester_name
-from airflow_handoff.server.services.audit import corrected_cells, effects, masking, reading, snapshots
+from airflow_handoff.server.services.audit import corrected_cells, effects, reading, snapshots
 from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.tasks.past_events import find_unanswered_tickets
@@ -471,8 +472,7 @@ def _build_change_describer(
     table = _find_table(request, log_entries, outcome)
     read_table = functools.cache(lambda: load_table(request.record, table) if table else None)
     form = request.question.form if request.record.row else {}
-    result = request.state.result if request.state else None
-    redact = masking.build_form_masker(form, result)
+    redact = request.build_masker()
 
     def describe_changes(changed_fields: Mapping[str, Any]) -> list[display.Change]:
         before = {name: pair[0] for name, pair in changed_fields.items()}
@@ -483,7 +483,7 @@ def _build_change_describer(
         changes = display.format_changes(form, form_values, after, formats, redact)
         if old_patch != new_patch and (rows := read_table()):
             changes += [
-                correction.format_change(formats)
+                mask_correction(correction, redact).format_change(formats)
                 for correction in rows.review.compare_patches(old_patch, new_patch)
             ]
         return changes

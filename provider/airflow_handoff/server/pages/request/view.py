@@ -50,7 +50,7 @@ from airflow_handoff.server.pages.task_facts import describe_task_result, read_r
 from airflow_handoff.server.services.answers import withdrawal
 from airflow_handoff.server.services.answers.answer import AnswerService, NotSavedYet
 from airflow_handoff.server.services.answers.validation import find_restriction
-from airflow_handoff.server.services.audit import reading
+from airflow_handoff.server.services.audit import reading, submitted_values
 from airflow_handoff.server.services.descriptions import read_description
 from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
 from airflow_handoff.server.services.obstacles import find_obstacles
@@ -285,7 +285,9 @@ def _restore_refused_answer(
     if last_answer is None or last_answer.digest != request.digest:  # The question has changed since.
         return {}
     form = user_input.form
-    values = display.get_default_values(request.question.form) | (last_answer.params_input or {})
+    values = (
+        display.get_default_values(request.question.form) | submitted_values.read_values(last_answer).values
+    )
     if user_input.review:
         user_input.draft = Draft.from_patches(
             user_input.review, user_input.current_patch, Patch.from_form_values(values), form.formats

@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 from airflow_handoff.hitl.fields import Formats
+from airflow_handoff.hitl.masking import mask_correction
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.tables import authors
 from airflow_handoff.hitl.tables.review import Patch
@@ -14,7 +15,6 @@ from airflow_handoff.server.pages.drafts.form_input import FormInput
 from airflow_handoff.server.pages.request.timeline import TimelineEntry
 from airflow_handoff.server.pages.table.change_groups import ChangeGroup, group_changes
 from airflow_handoff.server.pages.table.index import PatchedRows
-from airflow_handoff.server.services.audit import masking
 
 
 def describe_pending_corrections(user_input: FormInput, user: Respondent) -> dict[str, Any]:
@@ -23,9 +23,8 @@ def describe_pending_corrections(user_input: FormInput, user: Respondent) -> dic
     formats = user_input.form.formats
     if state is None:
         return {"corrections": [], "row_changes": [], "marked": set()}
-    form_corrections = authors.list_form_corrections(
-        state, masking.build_form_masker(state.question.form, state.result)
-    )
+    mask_values = user_input.request.build_masker()
+    form_corrections = authors.list_form_corrections(state, mask_values)
     groups = []
     if user_input.table:
         review = user_input.table.review
@@ -33,8 +32,9 @@ def describe_pending_corrections(user_input: FormInput, user: Respondent) -> dic
             *authors.list_reverted_corrections(state, review),
             *authors.list_table_corrections(state, review),
         ]
+        masked_corrections = [mask_correction(correction, mask_values) for correction in table_corrections]
         groups = group_changes(
-            table_corrections, PatchedRows(user_input.table, user_input.current_patch), formats
+            masked_corrections, PatchedRows(user_input.table, user_input.current_patch), formats
         )
     voters = (vote.respondent for vote in state.earlier if vote.respondent)
     own_names = {voter.name for voter in voters if voter.is_same_as(user)}

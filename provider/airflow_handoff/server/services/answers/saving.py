@@ -24,7 +24,7 @@ from airflow_handoff.server.services.answers.validation import (
     Submission,
     copy_with_evaluated_patch,
 )
-from airflow_handoff.server.services.audit import masking, recording
+from airflow_handoff.server.services.audit import recording
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users.identity import SignedUser
 
@@ -85,7 +85,9 @@ def _build_valid_answer(validated: ValidatedAnswer, ticket_key: str | None) -> a
         display_name = apiserver.get_display_name(submission.user)
         audit_details.append(
             entries.AirflowAnswer(
-                **masking.mask_values(submission.values), map_index=request.record.map_index
+                chosen_options=list(submission.chosen_options),
+                params_input=request.build_masker()(submission.params_input),
+                map_index=request.record.map_index,
             )
         )
     if state is not None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from itertools import groupby
 from typing import Any
@@ -14,12 +14,12 @@ from airflow_handoff._store.audit_log import LogEntry
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import FieldType, display, resolve_schema_type
 from airflow_handoff.hitl.fields.containers import Record
+from airflow_handoff.hitl.masking import mask_correction
 from airflow_handoff.hitl.presentation.text import humanize_name, reveal_invisible
-from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables.correction import Correction, find_corrections
 from airflow_handoff.hitl.tables.review import Patch, Review
 from airflow_handoff.server.services import request_files
-from airflow_handoff.server.services.audit import masking, snapshots
+from airflow_handoff.server.services.audit import snapshots
 from airflow_handoff.server.services.request import StoredRequest
 
 #: Longer lists are kept as a file, because the entry must also hold the answer.
@@ -32,9 +32,9 @@ def record_changes(details: entries.Answer, request: StoredRequest, values: Mapp
     form = request.question.form
     shown_values = display.get_default_values(form)
     fields = {name: value for name, value in shown_values.items() if not (table and name in PATCH_FIELDS)}
-    result = request.state.result if request.state else None
+    mask_values = request.build_masker()
     cells: list[ChangedValue] = []
-    for correction in find_corrections(form, fields, values, masking.build_result_masker(result)):
+    for correction in find_corrections(form, fields, values, mask_values):
         cells += _split_field_correction(correction)
     old_patch = Patch.from_form_values(shown_values)
     new_patch = Patch.from_form_values({**shown_values, **values})
@@ -43,10 +43,12 @@ def record_changes(details: entries.Answer, request: StoredRequest, values: Mapp
         and old_patch != new_patch
         and (review := request_files.load_table_review(request.record, table))
     ):
-        not_secret = result.not_secret if result else ()
+        masked_patches = [
+            Patch.from_form_values(mask_values(patch.to_form_values())) for patch in (old_patch, new_patch)
+        ]
         for correction in review.compare_patches(old_patch, new_patch):
-            cells += _mask_cells(
-                _split_table_correction(review, correction, old_patch, new_patch), table, not_secret
+            cells += _split_table_correction(
+                review, mask_correction(correction, mask_values), *masked_patches
             )
     serialized_cells = [cell.model_dump(mode="json", exclude_defaults=True) for cell in cells]
     text = json.dumps(serialized_cells)
@@ -144,19 +146,6 @@ def _to_changed_value(correction: Correction) -> ChangedValue:
         after=correction.after,
         format=correction.kind.schema.get("format"),
     )
-
-
-def _mask_cells(
-    cells: list[ChangedValue], table: ShownTable, not_secret: Collection[str]
-) -> list[ChangedValue]:
-    """Mask what approvers have entered for one correction. The task has masked the other values."""
-    reason = masking.mask_values({"reason": cells[0].reason})["reason"]
-    for cell in cells:
-        cell.reason = reason
-        if cell.column is not None and cell.column in table.editable:
-            cell.before = masking.mask_cell(cell.column, cell.before, not_secret)
-            cell.after = masking.mask_cell(cell.column, cell.after, not_secret)
-    return cells
 
 
 def _split_field_correction(correction: Correction) -> Iterator[ChangedValue]:

@@ -15,14 +15,16 @@ from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import dags, history
 from airflow_handoff._store.audit_log import AnyLogEntry
 from airflow_handoff._store.inbox import RequestFilters
+from airflow_handoff.compat import secrets
 from airflow_handoff.hitl.export import RECORDED_COLUMNS, AuditSum, DecisionKind
+from airflow_handoff.hitl.masking import build_form_masker
 from airflow_handoff.hitl.presentation.markdown import render_text
 from airflow_handoff.hitl.tables.amounts import plan_sums
 from airflow_handoff.hitl.tables.review import Review
 from airflow_handoff.hitl.tables.sums import describe_skipped, sum_column
 from airflow_handoff.server.models import Audit, AuditDecision
 from airflow_handoff.server.services import request_files
-from airflow_handoff.server.services.audit import corrected_cells, effects, masking, reading, snapshots
+from airflow_handoff.server.services.audit import corrected_cells, effects, reading, snapshots
 from airflow_handoff.server.services.audit.effects import Effect
 
 if TYPE_CHECKING:
@@ -182,7 +184,7 @@ def _build_row(
     row["files"] = [vars(file) for file in files]
 
     is_shortened = values_snapshot is not None and snapshots.is_truncated(values_snapshot)
-    row["truncated"] = lacks_release or is_shortened or bool(entry.details.omitted)
+    row["truncated"] = lacks_release or is_shortened or entry.details.is_truncated
     _add_changes(row, entry)
     row["tables"] = []
     if has_rows and released_snapshot:
@@ -236,7 +238,8 @@ def _mask_submitted_values(
     """Return what the user sent, for an entry that has no other values."""
     if not values or (own_snapshot and own_snapshot.table):
         return {}
-    return masking.mask_values(values)
+    mask_values = build_form_masker(secrets.redact_on_server, form={})  # Entries up to 0.8 are not masked.
+    return dict(mask_values(values))
 
 
 def _add_changes(row: DecisionRow, entry: AnyLogEntry) -> None:

@@ -147,7 +147,11 @@ def read_backup_page(user: BaseUser, dag_id: str | None, cursor: int, limit: int
     for checked_dag_id in {dag_id, *(row["dag_id"] for row in page)}:
         if not apiserver.may_access(user, "GET", "AUDIT_LOG", checked_dag_id):
             scope = "all Dags" if dag_id is None else f"the Dag {dag_id}"
-            raise ApiError(403, f"A backup requires permission to read the audit log of {scope}.")
+            raise ApiError(
+                403,
+                f"A backup requires permission to read the audit log of {scope}. With teams, a deleted Dag "
+                "also requires Airflow's AUDIT_LOGS_ALL permission.",
+            )
     next_cursor = page[-1]["id"] if len(rows) > limit else None
     incomplete = []
     if requires_dag:

@@ -22,10 +22,17 @@ from airflow_handoff.hitl.delivery.slack import is_thread_id
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.question import COMMENT, REJECT, Question, Respondent, drop_comment, extract_comment
 from airflow_handoff.hitl.state import RequestState, ShownResult
+from airflow_handoff.hitl.tables.correction import Redact
 from airflow_handoff.hitl.validation import Accepted
 from airflow_handoff.hitl.verdict import Counted, Decision, Rejected, find_changed_values
 from airflow_handoff.server.services.answers.validation import Submission
-from airflow_handoff.server.services.audit import corrected_cells, effects, masking, reading, snapshots
+from airflow_handoff.server.services.audit import (
+    corrected_cells,
+    effects,
+    reading,
+    snapshots,
+    submitted_values,
+)
 from airflow_handoff.server.services.request import StoredRequest
 
 if TYPE_CHECKING:
@@ -55,12 +62,13 @@ def build_answer_details(
         digest=request.digest,
         approval_key=state.approval_key if state else request.record.task_id,
         chosen_options=list(submission.chosen_options),
-        params_input=form_values,
         comment=extract_comment(values),
         level=state.level if state else 0,
         respondent=_to_entry_user(user),
         expects_outcome=state is not None,
     )
+    mask_values = request.build_masker()
+    submitted_values.record_values(details, form_values, mask_values)
     if submission.receipt:
         details = details.model_copy(
             update={name: getattr(submission.receipt, name) for name in submission.receipt.model_fields_set}
@@ -75,7 +83,7 @@ def build_answer_details(
         details.level = decision.vote.level
         if decision.vote.delegators:
             details.delegators = list(map(_to_entry_user, decision.vote.delegators))
-        details.changed = _mask_changed_fields(decision, state.result if state else None)
+        details.changed = _mask_changed_fields(decision, mask_values)
     if state is not None and state.callback is None and isinstance(decision, Accepted | Counted):
         details.recovery = _build_recovery_record(request)
         details.recovery.is_correction = bool(find_changed_values(state, decision.answer))
@@ -122,16 +130,18 @@ def _find_delegator(
     return None
 
 
-def _mask_changed_fields(decision: Counted, result: ShownResult | None) -> dict[str, Any]:
+def _mask_changed_fields(decision: Counted, mask_values: Redact) -> dict[str, Any]:
     # The values before a correction are part of the question, so they count as a snapshot.
     if not settings.get_boolean("audit_snapshots"):
         return {}
-    mask_secrets = masking.build_result_masker(result)
-    changed_fields = mask_secrets(to_jsonable_python(decision.vote.changed))
+    changed_fields = {
+        name: [mask_values({name: value})[name] for value in old_and_new]
+        for name, old_and_new in to_jsonable_python(decision.vote.changed).items()
+    }
     # Two copies of a long list would displace the rest on MySQL.
     if len(json.dumps(changed_fields)) > corrected_cells.MAX_CHANGES_CHARS:
         return {}
-    return dict(changed_fields)
+    return changed_fields
 
 
 def record_request(record: RequestRecord) -> None:
@@ -199,7 +209,7 @@ def _build_outcome_snapshot(
     elif request.state is None and (answer_snapshot := _read_deciding_snapshot(record, details)):
         # A retry has recovered the answers, and so has no state.
         if corrected_result:
-            return snapshots.rebuild_with_result(record, answer_snapshot, corrected_result)
+            return snapshots.rebuild_with_result(request, answer_snapshot, corrected_result)
         return answer_snapshot
     elif request.state or record.row:
         question = request.question
@@ -210,7 +220,7 @@ def _build_outcome_snapshot(
     values = {} if details.kind == "callback" else _get_submitted_values(record, outcome)
     if corrected_result:  # The task has applied the corrections.
         question = question.filled_in(values)
-    return snapshots.build_snapshot(record, question, values, corrected_result or shown_result, attachments)
+    return snapshots.build_snapshot(request, question, values, corrected_result or shown_result, attachments)
 
 
 def _get_submitted_values(record: RequestRecord, outcome: Mapping[str, Any]) -> dict[str, Any]:
@@ -282,9 +292,7 @@ def _build_snapshot_if_enabled(
 ) -> entries.Snapshot | None:
     if not settings.get_boolean("audit_snapshots"):
         return None
-    return snapshots.build_snapshot(
-        request.record, question, values, *_get_result_and_attachments(request.state)
-    )
+    return snapshots.build_snapshot(request, question, values, *_get_result_and_attachments(request.state))
 
 
 def _add_context(

@@ -11,6 +11,7 @@ from airflow_handoff._schema.entries import AboutRequest, Answer, Snapshot, Stor
 from airflow_handoff._store import dags
 from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff._text import shorten_text
+from airflow_handoff.compat import secrets
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.delivery import callback
 from airflow_handoff.hitl.export import AuditTable
@@ -18,12 +19,12 @@ from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.fields.containers import ListType, Record
 from airflow_handoff.hitl.fields.schema import resolve_schema_type
 from airflow_handoff.hitl.files import File
-from airflow_handoff.hitl.presentation.result import split_into_fields
+from airflow_handoff.hitl.presentation.result import mask_body, split_into_fields
 from airflow_handoff.hitl.question import COMMENT, FormField, Question, to_field_name
 from airflow_handoff.hitl.state import ShownResult, ShownTable
 from airflow_handoff.hitl.tables import search_text
 from airflow_handoff.server.services import request_files
-from airflow_handoff.server.services.audit import masking
+from airflow_handoff.server.services.request import StoredRequest
 
 #: The size limits of the subject, of the body, and of the values as JSON.
 MAX_SUBJECT_CHARS = 500
@@ -32,7 +33,7 @@ MAX_VALUES_CHARS = 16_000
 
 
 def build_snapshot(
-    record: RequestRecord,
+    request: StoredRequest,
     question: Question,
     values: Mapping[str, Any],
     result: ShownResult | None,
@@ -42,12 +43,11 @@ def build_snapshot(
 
     :param values: The submitted form values.
     """
-    form, types = _collect_values_and_schemas(record, question, values, result)
-    masked_fields = masking.mask_values(
-        {"subject": question.subject, "body": _strip_callback_data(record, question)}
-    )
-    mask_secrets = masking.build_result_masker(result)
-    masked_fields["values"] = mask_secrets(form)
+    record = request.record
+    form, types = _collect_values_and_schemas(request, question, values, result)
+    body = mask_body(_strip_callback_data(record, question), result)
+    masked_fields = secrets.redact_on_server({"subject": question.subject, "body": body})
+    masked_fields["values"] = secrets.redact_on_server(form, result.not_secret if result else ())
     table = result.table if result else None
     snapshot = build_file_snapshot(table, attachments)
     snapshot.subject = shorten_text(masked_fields["subject"], MAX_SUBJECT_CHARS)
@@ -73,9 +73,9 @@ def build_snapshot(
     return snapshot
 
 
-def rebuild_with_result(record: RequestRecord, snapshot: Snapshot, result: ShownResult) -> Snapshot:
+def rebuild_with_result(request: StoredRequest, snapshot: Snapshot, result: ShownResult) -> Snapshot:
     """Return an answer's snapshot with the result that the task has made of that answer."""
-    full_snapshot = load_full_snapshot(record, snapshot)
+    full_snapshot = load_full_snapshot(request.record, snapshot)
     values = full_snapshot.values if isinstance(full_snapshot.values, dict) else {}
     types = full_snapshot.types or {}
     result_values, _ = split_into_fields(result, {})
@@ -86,28 +86,29 @@ def rebuild_with_result(record: RequestRecord, snapshot: Snapshot, result: Shown
     }
     question = Question(subject=snapshot.subject, body=snapshot.body, options=(), form=form)
     return build_snapshot(
-        record, question, {}, result, [from_stored_file(file) for file in snapshot.attachments]
+        request, question, {}, result, [from_stored_file(file) for file in snapshot.attachments]
     )
 
 
 def _collect_values_and_schemas(
-    record: RequestRecord, question: Question, values: Mapping[str, Any], result: ShownResult | None
+    request: StoredRequest, question: Question, values: Mapping[str, Any], result: ShownResult | None
 ) -> tuple[dict[str, Any], dict[str, Any]]:
-    """Return the value and the schema of each field of the result and the form."""
+    """Return the masked value and the schema of each field of the result and the form."""
     fields = {name: field for name, field in question.form.items() if name != COMMENT}
     form = {name: values.get(name, field.value) for name, field in fields.items()}
-    if not values and callback.RECEIVED in question.options and _is_callback(record):
+    if not values and callback.RECEIVED in question.options and _is_callback(request.record):
         form = {}  # The defaults are not what was sent.
+    masked_form = dict(request.build_masker(result)(form))
     if result is None:
-        return form, {name: field.schema for name, field in fields.items()}
-    changed_values = {name: value for name, value in form.items() if value != fields[name].value}
+        return masked_form, {name: field.schema for name, field in fields.items()}
+    changed_values = {name: masked_form[name] for name, value in form.items() if value != fields[name].value}
     result_values, result_schemas = split_into_fields(result, changed_values)
     correction_fields = {to_field_name(key) for key in result.edited if key in result_values}
     if result.table:
         correction_fields.update(PATCH_FIELDS)
     all_values = dict(result_values)
     schemas = dict(result_schemas)
-    for name, value in form.items():
+    for name, value in masked_form.items():
         if name in correction_fields:
             continue
         # A field of the request's own form must not replace a value of the result.

@@ -14,7 +14,7 @@ from airflow_handoff._store.audit_log import AnyLogEntry, LogEntry
 from airflow_handoff._store.records import RequestRecord, RequestRow
 from airflow_handoff.hitl.past_events import PastEvent
 from airflow_handoff.hitl.question import COMMENT, SEEN_KEY, Answer, Respondent, drop_comment
-from airflow_handoff.server.services.audit import reading
+from airflow_handoff.server.services.audit import reading, submitted_values
 from airflow_handoff.server.services.tasks.recovery import MAX_ENTRIES, read_attempt_entries
 
 _EVENTS = (Event.ANSWER, Event.TICKET, Event.WITHDRAWN, Event.OUTCOME)
@@ -149,9 +149,10 @@ def _to_respondent(user: entries.User) -> Respondent:
 
 
 def _convert_answer(response: Answer, details: entries.Answer) -> PastEvent:
+    submitted = submitted_values.read_values(details)
     updates = {
         "chosen_options": tuple(details.chosen_options or ()),
-        "params_input": details.params_input or {},
+        "params_input": submitted.values,
         "comment": details.comment,
         "channel": details.channel,
         "digest": details.digest,
@@ -164,7 +165,7 @@ def _convert_answer(response: Answer, details: entries.Answer) -> PastEvent:
         delegators=tuple(map(_to_respondent, details.delegators)),
         # Entries without a recovery record show a correction only if audit_snapshots was on.
         is_correction=bool(details.changed or details.changes or details.changes_file),
-        lacks_values="params_input" in details.omitted,
+        lacks_values=not submitted.is_complete,
     )
     return _add_recovery_record(event, details.recovery)
 

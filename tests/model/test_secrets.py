@@ -1,0 +1,208 @@
+"""What is masked stays masked, a retry still gets it, and the manual's recipes erase it."""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+from random import Random
+from types import SimpleNamespace
+
+import pytest
+import sqlalchemy
+from airflow.cli import cli_parser
+from airflow.providers.standard.operators.hitl import HITLEntryOperator
+from airflow.sdk import Param
+from airflow.utils.session import create_session
+from cryptography.fernet import Fernet
+from dev.payments import Payments
+from dev.receivers import run_web_server
+from tests.model.channels.markers import MANUAL, SHAPES, USERS, MarkedRequest, read_shown_kinds
+from tests.model.reviews import Review
+from tests.tiers import list_seeds
+
+from airflow_handoff._store import audit_log
+from airflow_handoff.compat.versions import get_airflow_version
+from airflow_handoff.notifications.slack import RequestSlackMessage
+
+
+@pytest.fixture
+def tools(airflow, cli, monkeypatch, tmp_path, capfd, caplog):
+    """What a marked request needs."""
+
+    def read_log():
+        # Airflow's runner logs a task's result, which the table lists as an XCom.
+        return re.sub(r"Returned value was.*", "", "".join([*capfd.readouterr(), caplog.text]))
+
+    with run_web_server() as (url, webhooks):
+        connection = {"conn_type": "http", "host": url, "password": "signing-secret"}
+        monkeypatch.setenv("AIRFLOW_CONN_HANDOFF_WEBHOOK", json.dumps(connection))
+        yield SimpleNamespace(
+            airflow=airflow,
+            cli=cli,
+            monkeypatch=monkeypatch,
+            folder=tmp_path,
+            webhooks=webhooks,
+            read_log=read_log,
+        )
+
+
+def read_answers(run):
+    """Return the stored details of each answer."""
+    rows = audit_log.read_raw_entries(run.dag_id, 0, 1000)
+    return [json.loads(row["extra"]) for row in rows if row["event"] == "handoff_answer"]
+
+
+@pytest.mark.compat
+def test_markers_are_exactly_where_the_manual_says(tools):
+    request = MarkedRequest(tools, "fields", "journey")
+    request.take_steps("mistype ada", "correct ada", "retry bob")
+    assert not request.list_leaks(), "\n".join(request.list_leaks())
+    shown_kinds = read_shown_kinds()
+    assert {place: set(request.sightings[place]) for place in shown_kinds} == shown_kinds
+    run, url = request.run, request.url
+    assert run.paid == [{"source": url, "targets": [{"urls": [url]}], "salary": request.salary}]
+    assert run.xcom("votes")[0]["params_input"].items() >= request.typed.items()
+    export = run.call("admin", "GET", f"/handoff/v1/audit?full=true&dag_id={run.dag_id}").json()
+    assert [entry["truncated"] for entry in export["entries"]] == [False, False]
+
+
+@pytest.mark.parametrize("seed", list_seeds(ci=[3], full=10, matrix=40))
+def test_no_marker_leaks_in_a_generated_history(tools, configure, seed):
+    random = Random(seed)
+    configure("audit_snapshots", str(seed % 3 != 1))
+    first, second, third = random.sample(USERS, 3)
+    request = MarkedRequest(tools, list(SHAPES)[seed % len(SHAPES)], seed)
+    opening = random.choice(["approve", "correct", "retry", "mistype"])
+    ending = random.choice(["approve", "approve", "retry", "reject"])
+    request.take_steps(f"{opening} {first}", f"correct {second}", f"{ending} {third}")
+    assert not request.list_leaks(), "\n".join(request.list_leaks())
+    assert (request.url in str(request.run.paid)) == (ending != "reject")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("shape", SHAPES)
+@pytest.mark.parametrize("has_snapshots", [True, False])
+def test_no_marker_leaks_from_a_single_approval(tools, configure, shape, has_snapshots):
+    configure("audit_snapshots", str(has_snapshots))
+    request = MarkedRequest(tools, shape, "single", required_approvals=1)
+    request.take_steps("correct ada")
+    assert not request.list_leaks(), "\n".join(request.list_leaks())
+    assert request.url in str(request.run.paid)
+
+
+@pytest.mark.full
+def test_the_page_never_submits_the_mask_of_a_corrected_cell(airflow):
+    run = Review(airflow, [{"id": "A", "token": "first"}], row_key="id", edit=["token"], required_approvals=2)
+    run.approve("ada", row_changes={"A": {"token": "second"}})
+    for user, text in (("bob", "third"), ("cleo", None)):
+        page = run.open(user)
+        if text:
+            (cell,) = [one for one in page.controls if one.get("value") == "***" and "aria-label" in one]
+            page.enter(cell["name"], text)
+        page.press("Approve").press("Approve")
+    assert run.paid == [[{"id": "A", "token": "third"}]]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("payee", "can_approve"), [("Acme", True), ("Ac\u200bme", False)])
+def test_a_shared_channel_can_approve_only_what_its_modal_shows(airflow, payee, can_approve):
+    notifier = RequestSlackMessage(shared="CPAYEES", interactive=True)
+    Review(airflow, {"payee": payee}, edit=["payee"], notifiers=notifier)
+    assert ("Approve" in airflow.slack.buttons("CPAYEES")) == can_approve
+
+
+def test_an_answer_to_a_standard_operator_is_masked(airflow):
+    params = {"password": Param("", type="string")}
+    run = Payments(airflow, lambda: HITLEntryOperator(task_id="ask", subject="Log in", params=params))
+    path = f"/handoff/v1/dags/{run.dag_id}/runs/R/answer/ask"
+    assert airflow.call(
+        "ada", "POST", path, json={"options": ["OK"], "data": {"password": "hunter22"}}
+    ).is_success
+    assert read_answers(run)[0]["params_input"] == {"password": "***"}
+    assert "hunter22" not in str(airflow.read_audit_log(run.dag_id))
+
+
+def test_an_answer_without_secrets_is_readable_and_has_no_copy(airflow):
+    run = Review(airflow, {"secretary": "Kim", "password": ""}, edit=True, not_secret=["secretary"])
+    run.approve("ada", secretary="Lee", password="")
+    (answer,) = read_answers(run)
+    assert answer["params_input"] == {"secretary": "Lee", "password": ""}
+    assert answer.keys().isdisjoint({"encrypted", "omitted"})
+    assert "Lee" in run.open("bob").text
+
+
+@pytest.mark.parametrize("key", ["missing", pytest.param("replaced", marks=pytest.mark.full)])
+def test_without_the_fernet_key_only_rejections_and_the_last_answer_count(airflow, monkeypatch, key):
+    if key == "missing":
+        monkeypatch.setattr(audit_log, "get_fernet", lambda: SimpleNamespace(is_encrypted=False))
+    rules = {"required_approvals": 3, "required_rejections": 2, "retries": 1, "retry_delay": 0}
+    run = Review(airflow, "Pay", params={"password": Param("hunter22", type="string")}, **rules)
+    run.approve("ada", password="hunter22")
+    assert run.send("bob", "Reject", password="hunter22").is_success
+    body = {"options": ["Approve"], "data": {"password": "hunter22"}}
+    assert airflow.call("cleo", "POST", f"{run.api}/answer/review", json=body).is_success
+    monkeypatch.setattr(audit_log, "get_fernet", lambda: Fernet(Fernet.generate_key()))
+    assert airflow.advance(run.dag_id, kill_after=1)
+    assert [vote["respondent"]["name"] for vote in run.xcom("votes")] == ["bob", "cleo"]
+    assert "***" not in str(run.xcom("votes"))
+    assert "hunter22" not in str(airflow.read_audit_log(run.dag_id))
+    assert {"encrypted" in answer for answer in read_answers(run)} == {key == "replaced"}
+
+
+def list_tables_with(texts):
+    """Search every row of the database."""
+    with create_session() as session:
+        quote = session.bind.dialect.identifier_preparer.quote
+        contents = {
+            name: str(
+                [tuple(row) for row in session.execute(sqlalchemy.text(f"SELECT * FROM {quote(name)}"))]
+            )
+            for name in sqlalchemy.inspect(session.bind).get_table_names()
+        }
+    return {name for name, content in contents.items() if any(text in content for text in texts)}
+
+
+def run_recipe(command, run):
+    """Run a statement or a command of the manual."""
+    command = command.replace("payroll", run.dag_id).replace("RUN_ID", "R")
+    if command.startswith("DELETE"):
+        with create_session() as session:
+            session.execute(sqlalchemy.text(command))
+    else:
+        arguments = cli_parser.get_parser().parse_args(shlex.split(command)[1:])
+        arguments.func(arguments)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("scope", ["run", "Dag"])
+def test_the_recipes_erase_every_marker(tools, scope):
+    other = Review(tools.airflow, "Stays")
+    other.approve("ada")
+    request = MarkedRequest(tools, "table", scope)
+    request.mistype("ada")
+    request.correct("ada")
+    request.retry("bob")
+    run = request.run
+    # Files are compressed and copies encrypted, so their names and texts stand for the markers in them.
+    answer = read_answers(run)[0]
+    markers = [
+        *request.kind_by_marker,
+        answer["encrypted"],
+        answer["question"]["table"]["proposed"]["sha256"],
+    ]
+    assert list_tables_with(markers) > {"log"}
+    erase_run, delete_dag, clean_log, erase_dag = re.findall(
+        r"DELETE .*?;|^airflow .*", MANUAL.read_text(), re.M
+    )
+    if scope == "run":
+        assert tools.airflow.call("admin", "DELETE", run.path).is_success
+        last_step = erase_run
+    else:
+        run_recipe(delete_dag, run)
+        last_step = clean_log if get_airflow_version() >= (3, 2) else erase_dag
+    assert list_tables_with(markers) == {"log"}
+    run_recipe(last_step, run)
+    assert list_tables_with(markers) == set()
+    assert other.dag_id in other.call("admin", "GET", "/handoff/history").text
+    assert "Stays" in other.call("admin", "GET", f"/handoff/v1/audit?full=true&dag_id={other.dag_id}").text
