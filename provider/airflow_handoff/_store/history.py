@@ -274,16 +274,25 @@ def _select_logged(filters: RequestFilters) -> AnySelect:
         )
         query = query.where(answers.exists())
     if filters.words:
-        # Earlier releases recorded some outcomes of a retry without their question.
-        other_log = aliased(Log)
-        earlier_entries = select(other_log.id).where(
-            *_match_same_or_retry(Log, other_log), *(_match_word(other_log, word) for word in filters.words)
-        )
         in_last_entry = and_(*(_match_word(Log, word) for word in filters.words))
-        query = query.where(in_last_entry | ((Log.try_number > 1) & earlier_entries.exists()))
+        query = query.where(in_last_entry | _match_words_before_retry(filters))
     return query.where(
         *filters.build_conditions(Log), *match_time_range(Log.dttm, filters.since, filters.until)
     )
+
+
+def _match_words_before_retry(filters: RequestFilters) -> ColumnElement[bool]:
+    """Match a retry's outcome by its task's first one, if an earlier release omitted its question."""
+    other_log = aliased(Log)
+    # A correlated subquery would raise the estimated cost so much that PostgreSQL compiles the query.
+    tasks = select(other_log.dag_id, other_log.run_id, other_log.task_id, other_log.map_index).where(
+        other_log.event == Event.OUTCOME,
+        *filters.build_conditions(other_log),
+        *match_time_range(other_log.dttm, filters.since, filters.until),
+        *(_match_word(other_log, word) for word in filters.words),
+    )
+    task = tuple_(Log.dag_id, Log.run_id, Log.task_id, Log.map_index)
+    return and_(Log.try_number > 1, ~Log.extra.contains(_SUBJECT_MARKER), task.in_(tasks))
 
 
 def _match_approver(log_table: Any, filters: RequestFilters) -> Any:

@@ -99,5 +99,5 @@ def escaped(text: str) -> str:
 
 
 def is_thread_id(thread: str) -> bool:
-    """Return whether one of a request's threads is a Slack message, whose ID ends with its timestamp."""
-    return re.search(r"\|.+\d\.\d+\Z", thread) is not None
+    """Return whether one of a request's threads is a Slack message: ``connection|channel timestamp``."""
+    return re.fullmatch(r".+\|\S+ \S+", thread) is not None
