@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
+
 import pytest
 from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import DAG, task
 from tests.unit.operators.site_settings import SUBJECTS, USERS, get_example
 
+from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.operators.hitl import ApprovalOperator
 
 #: The answer that lets each operator succeed. An argument is tested with the first that has it.
@@ -61,3 +64,22 @@ def test_the_fixture_supports_the_argument(human, name):
             human.will("ask", OPTIONS[operator], by=user, comment="Checked")
     run = human.run(dag, started_by="rita")
     assert run.state == "success", run
+
+
+@pytest.mark.parametrize(
+    ("notifier", "state"),
+    [(RequestMail(), "success"), pytest.param(lambda _: 1 / 0, "failed", marks=pytest.mark.full)],
+)
+def test_a_missing_connection_does_not_keep_a_timeout_from_approving(human, notifier, state):
+    """A bug in a notifier does, as in production."""
+    with DAG("unannounced") as dag:
+        ApprovalOperator(
+            task_id="ask",
+            subject="Pay?",
+            assigned_users="ada@example.org",
+            notifiers=notifier,
+            defaults="Approve",
+            response_timeout=timedelta(seconds=90),
+        )
+    human.will_time_out("ask")
+    assert human.run(dag).state == state

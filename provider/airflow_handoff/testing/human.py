@@ -24,6 +24,7 @@ from airflow_handoff.hitl.tables.review import CHANGES, EXCLUDED, Patch, Review
 from airflow_handoff.hitl.validation import Refused
 from airflow_handoff.hitl.verdict import evaluate_event
 from airflow_handoff.testing.native import is_sdk_program, load_native_dags
+from airflow_handoff.testing.notifiers import tolerate_missing_connections
 from airflow_handoff.testing.programs import patch_stub_tasks
 from airflow_handoff.testing.report import collect_findings
 from airflow_handoff.testing.script import (
@@ -328,7 +329,7 @@ def run_scripted(
 ) -> FinishedRun:
     """Run *dag* with the given responder and clock; see :meth:`Human.run`."""
     patch_stub_tasks(dag)
-    with clock.running():
+    with clock.running(), tolerate_missing_connections():
         responder.clock = clock
         end = dagtest.run_dag(
             dag,
