@@ -3,35 +3,14 @@
 from __future__ import annotations
 
 import io
-import re
-import shlex
-from pathlib import Path
 
 import pytest
-from airflow.providers.fab.auth_manager.models import Action, Permission, Resource, Role
-from airflow.utils.session import create_session
-from sqlalchemy import select
+from tests.model.roles import add_user
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL, QUORUM
 from tests.unit.spreadsheets import read_sheets
 
 from airflow_handoff.notifications.smtp import RequestMail
-
-DOCS = (Path(__file__).parents[2] / "docs" / "operations" / "fab-roles.md").read_text()
-
-
-def add_user(airflow, name, documented_role, dags="DAGs"):
-    """Create a user whose role has the permissions that the documented commands grant."""
-    with create_session() as session:
-        role = Role(name=name)
-        for line in re.findall(rf"add-perms {documented_role} --action (.*)", DOCS):
-            action, _, *resources = shlex.split(line.replace("DAGs", dags))
-            query = select(Permission).join(Action).join(Resource).where(Action.name == action)
-            role.permissions += [
-                session.scalars(query.where(Resource.name == one)).unique().one() for one in resources
-            ]
-        session.add(role)
-    airflow.user_ids[name] = airflow.add_user(name, name)
 
 
 @pytest.fixture(scope="module", autouse=True)

@@ -170,4 +170,4 @@ def test_suspension_ends_the_process(stage: Any, task: Any) -> None:
     """A reschedule exits immediately, even with a running thread."""
     result = task("reschedules")
     assert (result.state, result.exit_code) == ("up_for_reschedule", 0)
-    assert "still ran" not in result.text
+    assert "still running" not in result.text

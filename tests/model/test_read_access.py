@@ -1,0 +1,130 @@
+"""Which role gets data from which GET route. A new route needs a row."""
+
+from __future__ import annotations
+
+import hashlib
+import io
+from typing import NamedTuple
+
+import pytest
+from airflow.models import Log
+from airflow.sdk import task
+from airflow.utils.session import create_session
+from dev.payments import Payments, add_step
+from fastapi.openapi.utils import get_openapi
+from sqlalchemy import func, select
+from tests.model.roles import add_user
+from tests.unit.spreadsheets import read_sheets
+
+from airflow_handoff import workbook
+from airflow_handoff.decorators import Question
+from airflow_handoff.operators.hitl import ApprovalOperator
+from airflow_handoff.server.api.rest import build_api_app
+from airflow_handoff.server.pages.app import build_pages_app
+
+PENDING, DECIDED, FILE = "Buy a zeppelin", "Sell the lighthouse", "The scanned offer"
+RUN_ID = "read_access"
+
+ADMINS = {"admin"}
+APPROVERS = ADMINS | {"local_approver"}
+AUDITORS = ADMINS | {"local_auditor"}
+READERS = APPROVERS | AUDITORS
+#: The others have the same roles for another Dag, or no permission at all.
+LOGGED_IN = READERS | {"foreign_approver", "foreign_auditor", "guest"}
+
+
+class Read(NamedTuple):
+    """A URL whose response contains *text* for exactly these users."""
+
+    route: str
+    query: str
+    text: str
+    users: set[str]
+
+
+RUN = "dag_id={dag_id}&run_id={run_id}"
+REQUEST = "/v1/dags/{dag_id}/runs/{run_id}/requests/{task_id}"
+READS = [
+    Read("/v1/runs/{run_id}", "", "purchase", READERS),
+    Read("/v1/dags/{dag_id}/runs/{run_id}", "", "purchase", READERS),
+    Read("/v1/requests", "dag_id={dag_id}", PENDING, READERS),
+    Read("/v1/pending", "", PENDING, READERS),
+    Read("/v1/pending", "dag_id={dag_id}", PENDING, READERS),
+    Read("/v1/inbox", "", PENDING, READERS),
+    Read("/v1/inbox", "dag_id={dag_id}", PENDING, READERS),
+    Read(REQUEST, "", PENDING, READERS),
+    Read(REQUEST, "earlier=true", DECIDED, READERS),
+    Read(REQUEST + "/files", "", "offer.txt", READERS),
+    Read(REQUEST + "/files/{sha256}", "", FILE, READERS),
+    Read("/v1/audit", "dag_id={dag_id}", "disposal", AUDITORS),
+    Read("/v1/audit", "run_id={run_id}", "disposal", AUDITORS),
+    Read("/v1/audit", "dag_id={dag_id}&full=true", DECIDED, AUDITORS),
+    Read("/v1/audit/entries", "dag_id={dag_id}", DECIDED, AUDITORS),
+    Read("/v1/audit/entries", "cursor={cursor}", DECIDED, AUDITORS),
+    Read("/v1/health", "", "findings", ADMINS),
+    Read("/v1/delegations", "", "delegations", LOGGED_IN),
+    Read("/v1/service", "", "guard_airflow_api", LOGGED_IN),
+    Read("/answer", RUN + "&task_id=purchase", PENDING, READERS),
+    Read("/record", RUN + "&task_id=disposal", DECIDED, READERS),
+    Read("/inbox", "", PENDING, APPROVERS),
+    Read("/inbox", "view=all", PENDING, READERS),
+    Read("/next", "", "task_id=purchase", APPROVERS),
+    Read("/badge.svg", "fresh=1", ">1<", APPROVERS),
+    Read("/progress", RUN, PENDING, APPROVERS),
+    Read("/progress", "dag_id={dag_id}&run_id=R", "has finished", READERS),
+    Read("/history", "", DECIDED, READERS),
+    Read("/history", "dag={dag_id}", DECIDED, READERS),
+    Read("/history/export", "dag={dag_id}", DECIDED, AUDITORS),
+    Read("/out-of-office", "", "<form", APPROVERS | {"foreign_approver"}),
+]
+#: Two redirects, and the page that a token authorizes instead of a role.
+ROUTES_WITHOUT_ROLES = {"/", "/to/{packed}", "/link"}
+
+
+def build_requests():
+    @task.approval(subject=PENDING)
+    def purchase():
+        return Question(result="Pay", attachments={"offer.txt": FILE.encode()})
+
+    ApprovalOperator(task_id="disposal", subject=DECIDED) >> purchase()
+
+
+@pytest.fixture(scope="module")
+def url_values(airflow):
+    """The parameters for a Dag with a finished run, and another with a decided and a pending request."""
+    airflow.delete_requests()
+    with create_session() as session:
+        cursor = session.scalar(select(func.max(Log.id))) or 0
+    run, other = (Payments(airflow, lambda: add_step("work")) for _ in range(2))
+    run.deploy(build_requests)
+    runs_path = run.path.removesuffix("/R")
+    run.call("rita", "POST", runs_path, dag_run_id=RUN_ID, logical_date=None).raise_for_status()
+    run.path = f"{runs_path}/{RUN_ID}"
+    run.answer("disposal", "Approve")
+    for role in ("Approver", "Auditor"):
+        add_user(airflow, f"local_{role.lower()}", role, dags=f"DAG:{run.dag_id}")
+        add_user(airflow, f"foreign_{role.lower()}", role, dags=f"DAG:{other.dag_id}")
+    airflow.user_ids["guest"] = airflow.add_user("guest", "Public")
+    sha256 = hashlib.sha256(FILE.encode()).hexdigest()
+    return {"dag_id": run.dag_id, "run_id": RUN_ID, "task_id": "purchase", "sha256": sha256, "cursor": cursor}
+
+
+def read_content(response):
+    assert response.status_code < 500, response.text
+    if response.headers.get("content-type") == workbook.MEDIA_TYPE:
+        return str(read_sheets(io.BytesIO(response.content)))
+    return response.headers.get("location", "") + response.text
+
+
+@pytest.mark.parametrize("read", READS, ids=lambda read: f"{read.route}?{read.query}")
+def test_only_permitted_roles_get_the_data(airflow, url_values, read):
+    url = f"/handoff{read.route}?{read.query}".format(**url_values)
+    responses = {user: airflow.call(user, "GET", url, follow_redirects=False) for user in (None, *LOGGED_IN)}
+    assert {user for user, response in responses.items() if read.text in read_content(response)} == read.users
+
+
+def test_every_route_is_listed(airflow):
+    routes = [*build_api_app().app.routes, *build_pages_app().app.routes]
+    paths = get_openapi(title="Handoff", version="1", routes=routes)["paths"]
+    readable = {path for path, methods in paths.items() if "get" in methods}
+    assert readable == {read.route for read in READS} | ROUTES_WITHOUT_ROLES
