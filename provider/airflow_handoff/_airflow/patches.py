@@ -115,11 +115,10 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "stale-skips",
             ("_store.stale_skips", "_store.task_changes"),
             "Looks up Handoff's records of cleared mapped task instances. If one has a record, its XCom "
-            "`skipmixin_key` is deleted.",
+            "`skipmixin_key` is deleted. Controlled by `[handoff] guards`.",
             "Lets the work of a rejected item run after it is cleared and approved.",
             versions="3.1 to 3.3",
             is_applicable=lambda: not HAS_REGIONS,
-            setting="guards",
             requires=("airflow.models.xcom:XComModel.map_index",),
             reach="shared",
         ),
