@@ -31,7 +31,7 @@ def read_requester_names(requests: Sequence[StoredRequest]) -> list[str]:
 
 
 def describe_task_result(request: StoredRequest, outcome: Outcome | None, ending: Ending | None) -> str:
-    """Describe what the task did after the answer, or return an empty string if that is unknown."""
+    """Describe what the task did after the answer, unless that is unknown or its status says as much."""
     record = request.record
     has_failed = record.state in ("failed", "up_for_retry")
     if request.status is RequestStatus.NOT_ASKED and not has_failed:
@@ -41,10 +41,13 @@ def describe_task_result(request: StoredRequest, outcome: Outcome | None, ending
         return ""
     attempt = f"attempt {record.try_number}" if record.try_number > 1 else "the task"
     if outcome is not None:
+        has_failed_later = has_failed and not outcome.get("code")
+        if record.try_number == 1 and not has_failed_later:
+            return ""
         result = str(outcome["outcome"]).replace("_", " ")
         if record.try_number > 1:
             result += f" in {attempt}"
-        if has_failed and not outcome.get("code"):
+        if has_failed_later:
             result += ", then the task failed"
         return result
     if has_failed and not (record.row and record.row.responded_at):

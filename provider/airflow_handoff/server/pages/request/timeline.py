@@ -23,7 +23,7 @@ from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.masking import mask_correction
 from airflow_handoff.hitl.presentation import channels
 from airflow_handoff.hitl.presentation.result import ENGLISH
-from airflow_handoff.hitl.presentation.status import describe_choice
+from airflow_handoff.hitl.presentation.status import classify_answer, describe_choice
 from airflow_handoff.hitl.question import REJECT, Vote, extract_comment
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables.review import Patch
@@ -77,6 +77,14 @@ class TimelineEntry:
     is_invalid: bool = False
     #: The times of the earlier reminders that it also stands for.
     earlier_times: Sequence[datetime] = ()
+    is_run_start: bool = False
+
+    @property
+    def kind(self) -> str:
+        """``approved``, ``rejected`` or ``answered`` for an answer, ``void`` if it does not count."""
+        if self.is_void:
+            return "void"
+        return "" if self.options is None else classify_answer(self.options)
 
     def describe_action(self, names: Mapping[str, str]) -> str:
         """Return the action, with the page's name for each user."""
@@ -112,7 +120,7 @@ def build_timeline(
     if entries and entries[0].at and entries[0].at < started_at:
         started_at = attempts.read_run_creation_time(record.dag_id, record.run_id)
     return [
-        TimelineEntry(started_at, read_requester_name(request), "started the run"),
+        TimelineEntry(started_at, read_requester_name(request), "started the run", is_run_start=True),
         *entries,
     ], withheld_message
 
@@ -364,6 +372,7 @@ def _add_answer_details(entry: TimelineEntry, answer: kinds.Answer, answered_at:
         notes=notes,
         other_users=other_users,
         sent_at=sent_at,
+        options=answer.chosen_options,
     )
 
 

@@ -52,7 +52,7 @@ from airflow_handoff.server.services.answers.answer import AnswerService, NotSav
 from airflow_handoff.server.services.answers.validation import find_restriction
 from airflow_handoff.server.services.audit import reading, submitted_values
 from airflow_handoff.server.services.descriptions import read_description
-from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
+from airflow_handoff.server.services.lists.runs import read_outcomes
 from airflow_handoff.server.services.obstacles import find_obstacles
 from airflow_handoff.server.services.outlook import Outlook
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
@@ -513,7 +513,7 @@ def build_account_content(page: dict[str, Any], user: BaseUser) -> dict[str, Any
     recorded_outcome = None
     if page["status"].kind != "pending":
         recorded_outcome = read_outcomes([request]).get(record.ti_id)
-    account_content = {"result": _describe_further_result(page, recorded_outcome)}
+    account_content = {"result": describe_task_result(request, recorded_outcome, page["description"].ending)}
     if not apiserver.may_access(user, "GET", "RUN", record.dag_id):
         return account_content
     task_path = links.build_task_path(*record.task_key[:4])
@@ -536,9 +536,3 @@ def build_account_content(page: dict[str, Any], user: BaseUser) -> dict[str, Any
         "reassignable": [*own_assignments, *other_assignments],
         "users": users.list_reassignment_candidates(request) if own_assignments or other_assignments else (),
     }
-
-
-def _describe_further_result(page: dict[str, Any], outcome: Outcome | None) -> str:
-    """Describe what the task did after the answer, unless the status says that already."""
-    result = describe_task_result(page["request"], outcome, page["description"].ending)
-    return "" if result in page["status"].text.lower() else result
