@@ -124,6 +124,6 @@ def test_a_used_link_can_take_its_approval_back(airflow):
     url = link(run, "ada")
     run.open(None, url).press("Approve").press("Approve")
     page = run.open(None, url)
-    assert "<p>You approved." in page.text
+    assert "You approved. You may still" in page.text
     assert "Answer saved" in page.enter("comment", "Too early").press("Reject").text
     assert run.state("pay") == "skipped"

@@ -7,7 +7,7 @@ from datetime import timedelta
 from typing import Any
 
 from airflow_handoff._arguments.effective import Expanded
-from airflow_handoff._lint.tasks import Problems, RequestTask
+from airflow_handoff._lint.tasks import RequestTask
 from airflow_handoff._request import assignees, resolution
 from airflow_handoff._request.arguments import is_literal, to_string_list
 from airflow_handoff._request.policy import UnresolvedPolicy
@@ -59,25 +59,19 @@ def _may_omit_assignees(request: RequestTask) -> bool:
     return not all(isinstance(instance, Mapping) and "assigned_users" in instance for instance in instances)
 
 
-def find_escalations_outside_groups(request: RequestTask) -> Problems:
-    """An escalation step adds a user who is in no group, although every approval must come from a group."""
+def list_escalated_outsiders(request: RequestTask) -> list[str]:
+    """Return the users of escalation steps whose approval is known to count for nothing."""
     given = request.arguments
-    if not (request.list_policy_entries("groups") and request.list_policy_entries("escalation")):
-        return
     if _has_unknown_groups(request) or not is_literal(given.get("required_approvals")):
-        return
+        return []
     rules, collectives = _build_rules(request)
     members = [user for group in rules.groups for user in group.people]
     counted_users = rules.first if given.get("required_approvals") == "all" else members
     if any(user in collectives for user in counted_users):
-        return
+        return []
     rules = resolution.expand_all_approvals(rules, given)
     added_users = rules.able(user for step in rules.levels for user in step.people if user not in collectives)
-    if names := [user.name for user in added_users if can_only_reject(rules, user)]:
-        yield (
-            request.task,
-            f"{request.task_id} escalates to {join_with_and(names)}, whose approval counts for no group.",
-        )
+    return [user.name for user in added_users if can_only_reject(rules, user)]
 
 
 def _describe_other_assignees(rules: Rules) -> str:

@@ -65,6 +65,16 @@ def find_joined_names(request: RequestTask) -> Problems:
                 yield request.task, f"{request.task_id} is assigned to the single user {name!r}."
 
 
+def find_escalations_outside_groups(request: RequestTask) -> Problems:
+    """An escalation step adds a user who is in no group, although every approval must come from a group."""
+    if not (request.list_policy_entries("groups") and request.list_policy_entries("escalation")):
+        return
+    from airflow_handoff._lint.approvers import list_escalated_outsiders
+
+    if names := ", ".join(list_escalated_outsiders(request)):
+        yield request.task, f"{request.task_id} escalates to {names}, whose approval counts for no group."
+
+
 def find_silent_reminders(request: RequestTask) -> Problems:
     """``remind_after`` or ``remind_every`` is set, but no notifier sends reminders."""
     arguments = request.arguments

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from airflow_handoff._lint import approvers, arguments, joins, pulls, wiring
+from airflow_handoff._lint import arguments, joins, pulls, wiring
 from airflow_handoff._lint.tasks import Problems, RequestTask, read_request
 from airflow_handoff._request import conditions, dagwarnings
 from airflow_handoff.findings import is_finding_ignored
@@ -162,7 +162,7 @@ CHECKS = (
         "escalation-outside-groups",
         "Add the user to a group, which lets them answer from the start. If there is only one group, you can "
         "replace it with assigned_users and required_approvals instead.",
-        approvers.find_escalations_outside_groups,
+        arguments.find_escalations_outside_groups,
     ),
     Check("silent-reminder", "Add notifiers or reminder_notifiers.", arguments.find_silent_reminders),
     Check("notifier-class", "Pass an instance, as in `RequestMail()`.", arguments.find_notifier_classes),

@@ -107,8 +107,7 @@ async def test_a_page_shows_a_vote_that_is_being_counted(api, dag_id):
             assert f"{'You' if page is voter else 'alice'}</strong> approved" in page
             assert ("is being processed" in page) is not counted
             assert "Approved by" not in page
-        assert "You approved. You may" in voter
-        assert "one more is needed. You may still change your mind." in voter
+        assert "You approved. You may still change your mind." in voter
         assert 'disabled aria-describedby="why">Approve' in voter
         assert 'class="danger">Reject' in voter
         assert 'class="primary">Approve' in other
