@@ -11,6 +11,7 @@ from types import SimpleNamespace
 import pytest
 import sqlalchemy
 from airflow.cli import cli_parser
+from airflow.models import Trigger
 from airflow.providers.standard.operators.hitl import HITLEntryOperator
 from airflow.sdk import Param
 from airflow.utils.session import create_session
@@ -201,6 +202,7 @@ def test_the_recipes_erase_every_marker(tools, scope):
     else:
         run_recipe(delete_dag, run)
         last_step = clean_log if get_airflow_version() >= (3, 2) else erase_dag
+    Trigger.clean_unused()  # As the triggerer does.
     assert list_tables_with(markers) == {"log"}
     run_recipe(last_step, run)
     assert list_tables_with(markers) == set()
