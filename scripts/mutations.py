@@ -92,6 +92,7 @@ MUTATIONS = {
 }
 
 _TABLES = ("tests/unit/guards",)
+_READS = ("tests/model/test_read_access.py", "-k")
 _RETRIES = ("tests/model/test_changing_retries.py", "-k")
 _STARTS = ("tests/model/test_start_check.py", "-k")
 _FAILURES = ("tests/model/test_guard_failures.py", "-k")
@@ -105,7 +106,23 @@ TESTS = {
     # Retries
     "rule-overrides-users": ("    return not events\n", "    return True\n", (*_RETRIES, "rule_does_not")),
     "overtaken-approval-decides": ("and event in assessment.overtaken", "and False", (*_RETRIES, "veto")),
+    # Edits
+    "moved-item-runs": (
+        "if index == literal_index:",
+        "if False:",
+        ("tests/model/test_mapped_items.py", "-k", "sorted_and_reworded"),
+    ),
     # Permissions and joins
+    "history-lists-every-dag": (
+        "if filter_permitted_dags(user, dag_ids, READ_PERMISSION) != dag_ids:",
+        "if False:",
+        (*_READS, "history"),
+    ),
+    "backup-needs-no-permission": (
+        'if not apiserver.may_access(user, "GET", "AUDIT_LOG", checked_dag_id):',
+        "if False:",
+        (*_READS, "entries"),
+    ),
     "marked-approval-is-bypassed": (
         "NOT_ASKED) and decision.routing is None",
         "NOT_ASKED)",

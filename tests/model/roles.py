@@ -13,15 +13,20 @@ from sqlalchemy import select
 DOCS = (Path(__file__).parents[2] / "docs" / "operations" / "fab-roles.md").read_text()
 
 
-def add_user(airflow, name, documented_role, dags="DAGs"):
-    """Create a user whose role has the permissions that the documented commands grant."""
+def add_user(airflow, name, documented_role, dags="DAGs", without=None):
+    """Create a user whose role has the permissions that the documented commands grant.
+
+    :param without: a resource to leave out.
+    """
     with create_session() as session:
         role = Role(name=name)
         for line in re.findall(rf"add-perms {documented_role} --action (.*)", DOCS):
             action, _, *resources = shlex.split(line.replace("DAGs", dags))
             query = select(Permission).join(Action).join(Resource).where(Action.name == action)
             role.permissions += [
-                session.scalars(query.where(Resource.name == one)).unique().one() for one in resources
+                session.scalars(query.where(Resource.name == one)).unique().one()
+                for one in resources
+                if one != without
             ]
         session.add(role)
     airflow.user_ids[name] = airflow.add_user(name, name)

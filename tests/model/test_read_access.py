@@ -18,9 +18,11 @@ from tests.unit.spreadsheets import read_sheets
 
 from airflow_handoff import workbook
 from airflow_handoff.decorators import Question
+from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.operators.hitl import ApprovalOperator
 from airflow_handoff.server.api.rest import build_api_app
 from airflow_handoff.server.pages.app import build_pages_app
+from airflow_handoff.server.services.users.respondents import find_unauthorized_recipients
 
 PENDING, DECIDED, FILE = "Buy a zeppelin", "Sell the lighthouse", "The scanned offer"
 RUN_ID = "read_access"
@@ -128,3 +130,55 @@ def test_every_route_is_listed(airflow):
     paths = get_openapi(title="Handoff", version="1", routes=routes)["paths"]
     readable = {path for path, methods in paths.items() if "get" in methods}
     assert readable == {read.route for read in READS} | ROUTES_WITHOUT_ROLES
+
+
+@pytest.mark.parametrize(
+    ("url", "text"),
+    [
+        ("/v1/audit?dag_id={dag_id}&search=lighthouse", "disposal"),
+        (REQUEST + "?iteration=7", "There is no task instance"),
+    ],
+    ids=["search", "existence"],
+)
+def test_audit_permission_alone_reveals_no_request(airflow, url_values, request, url, text):
+    name = f"without_{request.node.callspec.id}"
+    add_user(airflow, name, "Auditor", without="HITL Detail")
+    url = "/handoff" + url.format(**url_values)
+    assert text in airflow.call("local_auditor", "GET", url).text
+    assert text not in airflow.call(name, "GET", url).text
+
+
+def test_request_is_not_sent_to_a_user_who_may_not_read_it(url_values):
+    users = map(Respondent.from_value, ("local_approver", "foreign_approver"))
+    assert find_unauthorized_recipients(users, url_values["dag_id"]) == ["foreign_approver"]
+
+
+def test_refused_callback_names_the_dag_only_to_its_readers(airflow, url_values):
+    url = f"/handoff/v1/runs/{RUN_ID}/callbacks/purchase"
+    for user, status in (("local_auditor", 403), ("foreign_approver", 404)):
+        response = airflow.call(user, "POST", url, json={"status": "success"})
+        assert (response.status_code, url_values["dag_id"] in response.text) == (status, status == 403)
+
+
+@pytest.mark.usefixtures("url_values")
+def test_export_names_the_gaps_of_a_dag_only_to_its_auditors(airflow, configure):
+    configure("guard_airflow_api", "False")
+    run = Payments(airflow, lambda: ApprovalOperator(task_id="ask", subject="Pay?"))
+    run.answer("ask", "Approve")
+
+    def list_readers(text):
+        url = f"/handoff/history/export?dag={run.dag_id}"
+        return [
+            user
+            for user in ("admin", "foreign_auditor")
+            if text in read_content(airflow.call(user, "GET", url))
+        ]
+
+    assert list_readers(f"{run.dag_id}/ask (1)") == ["admin"]
+    airflow.call("admin", "DELETE", f"/api/v2/dags/{run.dag_id}").raise_for_status()
+    assert list_readers("deleted Dags") == ["admin"]
+    url = f"/handoff/v1/audit?dag_id={run.dag_id}&full=true"
+    assert [airflow.call(user, "GET", url).is_success for user in ("admin", "foreign_auditor")] == [
+        True,
+        False,
+    ]
