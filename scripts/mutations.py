@@ -134,8 +134,8 @@ TESTS = {
         ("tests/model/test_withdrawal.py", "-k", "viewer"),
     ),
     "delegate-fills-no-slot": (
-        "[vote.counts_for for vote in votes if vote.approved]\n    return min(",
-        "[vote.respondent for vote in votes if vote.approved]\n    return min(",
+        "vote.counts_for for vote in seated_votes",
+        "vote.respondent for vote in seated_votes",
         ("tests/unit/operators/test_rules.py", "-k", "delegate"),
     ),
     # Tables

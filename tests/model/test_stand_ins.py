@@ -29,7 +29,7 @@ def test_a_stand_in_outlives_the_delegation_and_a_retry(airflow):
     run.revoke_delegation("dan", "cleo")
     assert "You approved. You may still" in read_page(run, "cleo")
     run.answer("bob")
-    assert "Approved by Cleo Example (for Dan Example)" in read_page(run, "rita")
+    assert "Approved by cleo (for dan) and bob" in str(run.request())
     assert run.advance(kill_after=1)
     assert run.state("pay") == "success"
     history = airflow.call("admin", "GET", f"/handoff/inbox?view=history&dag_id={run.dag_id}").text
