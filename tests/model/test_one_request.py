@@ -9,15 +9,15 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 from airflow.models import Log
-from airflow.sdk import Param, task
+from airflow.sdk import Param, task, task_group
 from airflow.utils.session import create_session
-from dev.payments import Payments, invoices, pay, review
+from dev.payments import Payments, pay, review
 from sqlalchemy import select
 from tests.model.history_pages import open_request_page, read_list_rows, strip_markup
 from tests.model.reviews import Review, link
 from tests.model.run import Forms
 
-from airflow_handoff.decorators import ask
+from airflow_handoff.decorators import Question, ask
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLEntryOperator, HITLOperator
 
 RETRY = {"retries": 1, "retry_delay": timedelta(0)}
@@ -152,15 +152,20 @@ def test_form_values_cannot_hide_an_earlier_request(airflow):
 
 @pytest.mark.full
 @pytest.mark.compat
-def test_each_item_of_a_cleared_run_names_its_own_decision(airflow):
-    run = Payments(airflow, lambda: pay.expand(value=review.expand(invoice=invoices())))
+@pytest.mark.parametrize("after", ["ABC", "BAC", "NMAB"])
+def test_each_item_of_a_cleared_run_names_its_own_decision(airflow, after):
+    items = ["A", "B", "C"]
+    list_items = task(task_id="list_items")(lambda: items)
+    run = Payments(airflow, lambda: pay.expand(value=review.expand(invoice=list_items())))
     run.answer("review", "Approve", index=0)
     run.answer("review", "Reject", index=1)
+    items[:] = after
     assert run.call("rita", "POST", f"{run.path}/clear", dry_run=False).is_success
     notices = [
-        read_detail(run, "review", map_index=index)["description"]["asked_again"] for index in range(3)
+        read_detail(run, "review", map_index=index)["description"]["asked_again"]
+        for index in map(after.index, "AB")
     ]
-    assert [notice and notice.split()[3] for notice in notices] == ["approved", "rejected", None]
+    assert [notice and notice.split()[3] for notice in notices] == ["approved", "rejected"]
 
 
 @pytest.mark.full
@@ -173,6 +178,9 @@ def test_each_call_of_a_cleared_function_names_its_own_decision(airflow):
     run.answer("ask", "No", user="cleo")
     run.clear("ask")
     assert "Ada Example answered it with “Yes”" in read_page(run)
+    run.answer("ask", "Yes")
+    run.clear("ask")
+    assert "Answered by" not in read_list_rows(run)[0]
     run.answer("ask", "Yes")
     assert "Cleo Example answered it with “No”" in read_page(run)
 
@@ -202,3 +210,33 @@ def test_cli_shows_the_timeout_of_the_run_if_that_comes_first(airflow, cli):
     assert "the Dag run fails" in cli("show", f"{run.dag_id}/R/ask").output
     expires_at = datetime.fromisoformat(read_detail(run)["handoff"]["expires_at"].replace("Z", "+00:00"))
     assert expires_at > datetime.now(timezone.utc) + timedelta(hours=23)
+
+
+@pytest.mark.full
+def test_first_draft_of_a_revised_request_needs_review_after_a_clear(airflow):
+    arguments = {"revise": lambda context, comment: Question(subject="Pay less?"), "max_rounds": 2}
+    run = Payments(airflow, lambda: ApprovalOperator(task_id="ask", subject="Pay?", **arguments))
+    run.answer("ask", "Reject", comment="Too much")
+    run.answer("ask", "Approve")
+    run.clear("ask")
+    approve_in_bulk(run)
+    assert run.state("ask") == "pending"
+
+
+@pytest.mark.full
+@pytest.mark.skipif(not hasattr(task_group(lambda: None), "loop"), reason="requires Airflow 3.4")
+def test_each_iteration_of_a_cleared_loop_names_its_own_decision(airflow):
+    def body():
+        HITLOperator(task_id="ask", subject="Good?", options=["Yes", "No"])
+
+    run = Payments(airflow, lambda: task_group(body).loop(max_iterations=2))
+
+    def answer_iterations():
+        for option in ("No", "Yes"):
+            yield read_detail(run, "body.ask")["description"]["asked_again"]
+            path = f"/handoff/v1/dags/{run.dag_id}/runs/R/answer/body.ask"
+            assert run.call("ada", "POST", path, options=[option]).is_success
+
+    assert list(answer_iterations()) == [None, None]
+    assert run.call("rita", "POST", f"{run.path}/clear", dry_run=False).is_success
+    assert re.findall(r"“(\w+)”", str(list(answer_iterations()))) == ["No", "Yes"]

@@ -104,10 +104,10 @@ def fetch_turned_away(ti: Any) -> list[Any]:
     return _fetch_list(ti, Call.TURNED_AWAY)
 
 
-def fetch_earlier_decisions(ti: Any) -> list[Any]:
-    """Return how the task's request was decided before it was cleared."""
-    reply = comms.pull_from_database(ti, Call.EARLIER_DECISIONS)
-    return list(reply["decisions"]) if reply else []
+def fetch_earlier_decision(ti: Any, question: Iterable[object]) -> Mapping[str, Any] | None:
+    """Return how a question was decided before the task was cleared, given its ``QuestionIdentity``."""
+    reply = comms.pull_from_database(ti, Call.EARLIER_DECISION + encode_json(list(question)))
+    return reply["decision"] if reply else None
 
 
 def fetch_requester(ti: Any) -> RequesterInfo | None:

@@ -12,7 +12,8 @@ from airflow_handoff.hitl.presentation.earlier_attempts import (
     EARLIER_ATTEMPTS,
     EarlierAttempts,
     EarlierDecision,
-    select_earlier_decision,
+    QuestionIdentity,
+    hash_subject,
 )
 from airflow_handoff.hitl.recovery import list_lost_objections
 from airflow_handoff.hitl.state import RequestState
@@ -43,8 +44,10 @@ def cancels_open_request(last: LastOpening | None, state: RequestState, events: 
 def describe_earlier_attempts(runner: recovery.Runner, state: RequestState) -> dict[str, EarlierAttempts]:
     """Return the context from which messages say what earlier attempts leave standing."""
     ti = runner.context["ti"]
-    decisions = [EarlierDecision.parse(record) for record in plugin_calls.fetch_earlier_decisions(ti)]
-    decision = select_earlier_decision(decisions, state.question.subject)
+    position = runner.call.position if runner.call else None
+    question = QuestionIdentity(state.digest, hash_subject(state.question.subject), position)
+    record = plugin_calls.fetch_earlier_decision(ti, question)
+    decision = EarlierDecision.parse(record) if record else None
     events = runner.past_events or recovery.fetch_past_events(runner)
     objections = list_lost_objections(events, state, runner.call, ti.try_number)
     return {EARLIER_ATTEMPTS: EarlierAttempts(decision, objections)}

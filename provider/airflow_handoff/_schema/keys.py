@@ -101,7 +101,7 @@ class Call:
     REQUESTER = "handoff_requester"
     EMAIL_ADDRESSES = "handoff_email_addresses_"
     ROLE_MEMBERS = "handoff_role_members_"
-    EARLIER_DECISIONS = "handoff_earlier_decisions"
+    EARLIER_DECISION = "handoff_earlier_decision_"
     TURNED_AWAY = "handoff_turned_away"
     ATTEMPTS = "handoff_attempts"
     CURRENT_ATTEMPTS = "handoff_current_attempts_of_"

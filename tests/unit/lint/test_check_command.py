@@ -196,6 +196,12 @@ EXPLANATIONS = [
         lambda: task.branch(task_id="ask")(lambda: request_input(subject="Pay?"))(),
         "ask: calls request_input() No guard applies",
     ),
+    (
+        lambda: setattr(
+            ask(response_timeout=2 * HOUR, on_timeout="auto_approve").dag, "dagrun_timeout", HOUR
+        ),
+        "No answer the Dag run fails",
+    ),
     (add_inherited_timeout, "No answer in 1 h chooses Approve"),
     (lambda: ask(response_timeout=timedelta(0)), "No answer keeps waiting"),
     (lambda: ask(response_timeout=HOUR, retries=1), "No answer in 1 h fails"),

@@ -14,6 +14,7 @@ from airflow_handoff.hitl.presentation.checklist import NameFormatter, capitaliz
 from airflow_handoff.hitl.presentation.status import Ending, classify_answer, describe_choice, name_deciders
 from airflow_handoff.hitl.presentation.text import reveal_invisible
 from airflow_handoff.hitl.question import REJECT
+from airflow_handoff.hitl.replay import hash_name
 
 if TYPE_CHECKING:
     from datetime import tzinfo
@@ -30,7 +31,8 @@ class EarlierDecision(NamedTuple):
 
     :param subject: Its subject, if the audit log has it.
     :param change_count: The number of its corrections, if the audit log has them.
-    :param ti_id: The attempt by which its record is found.
+    :param ti_id: The attempt by which its record is found, with *map_index*.
+    :param question_number: Its round, or the position of its ``ask()`` call.
     """
 
     ending: Ending
@@ -39,6 +41,8 @@ class EarlierDecision(NamedTuple):
     is_corrected: bool = False
     change_count: int = 0
     ti_id: str = ""
+    map_index: int = -1
+    question_number: int = 1
 
     def serialize(self) -> dict[str, Any]:
         """Return the part that a task needs for its messages."""
@@ -47,14 +51,13 @@ class EarlierDecision(NamedTuple):
             "options": list(self.ending.options),
             "timedout": self.ending.timedout,
             "decided_at": self.decided_at.isoformat(),
-            "subject": self.subject,
         }
 
     @classmethod
     def parse(cls, record: Mapping[str, Any]) -> EarlierDecision:
         """Reverse :meth:`serialize`."""
         ending = Ending(record["outcome"], (), tuple(record["options"]), record["timedout"])
-        return cls(ending, datetime.fromisoformat(record["decided_at"]), record["subject"])
+        return cls(ending, datetime.fromisoformat(record["decided_at"]))
 
     def has_other_subject(self, subject: str) -> bool:
         """Return whether its subject is known to differ. The audit log has the start of a long one."""
@@ -90,10 +93,20 @@ class EarlierAttempts(NamedTuple):
         return ""
 
 
-def select_earlier_decision(decisions: Sequence[EarlierDecision], subject: str) -> EarlierDecision | None:
-    """Return the last of one request's decisions, preferably with this subject. Each ``ask()`` has one."""
-    candidates = [decision for decision in decisions if not decision.has_other_subject(subject)] or decisions
-    return candidates[-1] if candidates else None
+class QuestionIdentity(NamedTuple):
+    """What finds the earlier decision about a pending question. A task sends it as part of a URL.
+
+    :param call_position: The position of its ``ask()`` call, if it belongs to one.
+    """
+
+    digest: str
+    subject_hash: str
+    call_position: int | None
+
+
+def hash_subject(subject: str) -> str:
+    """Return a hash of that part of a subject that the audit log is sure to have."""
+    return hash_name(_shorten_subject(subject))
 
 
 def summarize_earlier_decision(decision: EarlierDecision, zone: tzinfo) -> str:

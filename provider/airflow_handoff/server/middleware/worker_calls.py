@@ -65,7 +65,6 @@ _CALLS: dict[str, Callable[[RequestRecord], Any]] = {
     Call.LAST_OPENING: recovery.read_last_opening,
     Call.REASSIGNMENTS: recovery.read_reassignments,
     Call.THREADS: recovery.read_notification_threads,
-    Call.EARLIER_DECISIONS: earlier_attempts.describe_earlier_decisions,
     Call.TURNED_AWAY: turned_away.describe_turned_away,
     Call.REQUESTER: _describe_requester,
     Call.REQUESTER_CONTACTS: _list_requester_contacts,
@@ -78,6 +77,9 @@ _CALLS_WITH_ARGUMENT: dict[str, Callable[[RequestRecord, str], Any]] = {
         argument.isdecimal() and past_events.describe_past_events(record, int(argument))
     ),
     Call.CLEARED_ITEM_EVENTS: lambda record, argument: past_events.describe_cleared_item_events(
+        record, decode_json(argument)
+    ),
+    Call.EARLIER_DECISION: lambda record, argument: earlier_attempts.describe_earlier_decision(
         record, decode_json(argument)
     ),
     Call.ANSWERS: lambda record, argument: (

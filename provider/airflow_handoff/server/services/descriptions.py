@@ -27,7 +27,10 @@ from airflow_handoff.server.services.audit.requests import RecordedRequest, Task
 from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.tasks import turned_away
-from airflow_handoff.server.services.tasks.earlier_attempts import read_earlier_attempts
+from airflow_handoff.server.services.tasks.earlier_attempts import (
+    read_earlier_attempts,
+    select_tasks_with_past,
+)
 
 _TIME = TypeAdapter(AwareDatetime)
 _VOTES = TypeAdapter(list[Vote])
@@ -45,18 +48,18 @@ def read_descriptions(requests: Sequence[StoredRequest]) -> list[Description]:
     closed_requests = [request for request in requests if not request.is_open]
     outcomes = read_outcomes(closed_requests) if closed_requests else {}
     entries_by_task = _read_entries(requests)
-    restarted_tasks = read_task_requests(
-        [request.record for request in requests if request.record.is_restarted]
-    )
+    tasks_with_past = read_task_requests(select_tasks_with_past(requests))
     now = datetime.now(timezone.utc)
     descriptions = []
     for request in requests:
         record = request.record
         log_entries = entries_by_task[record.task_key[:4]]
         own_entries = [entry for entry in log_entries if entry.details.ti_id == record.ti_id]
-        recorded = restarted_tasks.get(record.ti_id) or TaskRequests(RecordedRequest(own_entries))
+        recorded = tasks_with_past.get(record.ti_id) or TaskRequests(RecordedRequest(own_entries))
         if request.is_open:
-            circumstances = _read_open_circumstances(request, recorded, log_entries)
+            circumstances = _read_open_circumstances(request, recorded.current, log_entries)
+            if record.ti_id in tasks_with_past:
+                circumstances = circumstances._replace(earlier=read_earlier_attempts(request, recorded))
         else:
             circumstances = _read_closed_circumstances(request, outcomes.get(record.ti_id), recorded.current)
         question = request.question if record.row else Question(subject=record.task_id, options=())
@@ -73,16 +76,15 @@ def _read_entries(requests: Sequence[StoredRequest]) -> Mapping[object, list[Any
 
 
 def _read_open_circumstances(
-    request: StoredRequest, recorded: TaskRequests, log_entries: Sequence[AnyLogEntry]
+    request: StoredRequest, recorded: RecordedRequest, log_entries: Sequence[AnyLogEntry]
 ) -> Circumstances:
     replies = list_replies(request.state.votes if request.state else ())
     users: Sequence[Respondent] = ()
     if turned_away.has_unreleased_ticket(log_entries):
         users = [attempt.user for attempt in turned_away.read_turned_away(request)]
     return Circumstances(
-        _read_creation_time(request, recorded.current, replies),
+        _read_creation_time(request, recorded, replies),
         turned_away=tuple(users),
-        earlier=read_earlier_attempts(request, recorded),
         deadline=request.deadline,
     )
 

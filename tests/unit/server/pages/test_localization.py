@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from datetime import datetime, timedelta, timezone
+from zoneinfo import ZoneInfo
 
 import pytest
 
-from airflow_handoff.server.pages.localization import format_relative_time
+from airflow_handoff.hitl.fields import Formats
+from airflow_handoff.server.pages.localization import format_deadline, format_relative_time
 
 NOW = datetime(2026, 1, 1, tzinfo=timezone.utc)
 
@@ -26,3 +28,17 @@ NOW = datetime(2026, 1, 1, tzinfo=timezone.utc)
 def test_relative_time_uses_whole_units(seconds: int, words: str) -> None:
     """It rounds down and uses at least two of a unit."""
     assert format_relative_time(NOW + timedelta(seconds=seconds), NOW) == words
+
+
+@pytest.mark.parametrize(
+    ("days", "zone", "words"),
+    [
+        (1, "UTC", "tomorrow, 06:35 UTC"),
+        (4, "Europe/Berlin", "Monday, 07:35"),
+        (9, "Europe/Berlin", "10.01.2026, 07:35"),
+    ],
+)
+def test_deadline_has_its_hour(days: int, zone: str, words: str) -> None:
+    """A day alone suggests that there is time until its end."""
+    deadline = NOW + timedelta(days=days, hours=6, minutes=35)
+    assert format_deadline(deadline, Formats("de", ZoneInfo(zone)), NOW) == words

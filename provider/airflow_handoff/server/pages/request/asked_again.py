@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import NamedTuple
 
 from airflow_handoff._store import attempts
@@ -10,6 +11,7 @@ from airflow_handoff._text import abbreviate_names
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.guards.graph import UnreadableDag
 from airflow_handoff.hitl.presentation.description import Description
+from airflow_handoff.hitl.question import REJECT
 from airflow_handoff.server.pages.html import build_page_query
 from airflow_handoff.server.services.outlook import Outlook
 from airflow_handoff.server.services.tasks import graphs
@@ -46,14 +48,19 @@ def build_notice(
     if not is_logged_in:
         return AskedAgain(description.summarize_earlier_decision(formats.zone))
     text = description.describe_earlier_decision(names.format_name, formats.zone)
+    earlier_record = replace(record, map_index=decision.map_index)
+    was_rejected = REJECT in decision.ending.options
+    tasks = []
+    if outlook.may_read("TASK_INSTANCE"):
+        tasks = _list_successful_children(earlier_record, was_rejected=was_rejected)
     finished_work = ""
-    if outlook.may_read("TASK_INSTANCE") and (tasks := _list_successful_children(record)):
+    if tasks:
         noun = "task" if len(tasks) == 1 else "tasks"
         finished_work = f"The {noun} {abbreviate_names(tasks, _MAX_LISTED_TASKS)} had already succeeded."
-    return AskedAgain(text, finished_work, f"{build_page_query(record)}#{decision.ti_id}")
+    return AskedAgain(text, finished_work, f"{build_page_query(earlier_record)}#{decision.ti_id}")
 
 
-def _list_successful_children(record: RequestRecord) -> list[str]:
+def _list_successful_children(record: RequestRecord, *, was_rejected: bool) -> list[str]:
     """List mapped tasks with their indexes, which are those of the request only within a mapped group."""
     try:
         graph = graphs.read_graph(record.dag_id, record.dag_version_id)
@@ -62,10 +69,14 @@ def _list_successful_children(record: RequestRecord) -> list[str]:
     if graph is None or record.task_id not in graph.nodes:
         return []
     node = graph.nodes[record.task_id]
-    instances = [
-        (task_id, map_index)
-        for task_id, map_index in attempts.read_successful_instances(record, node.children)
-        if map_index in (-1, record.map_index) or not graph.nodes[task_id].has_same_groups(node)
-    ]
-    instances.sort(key=lambda instance: instance[1] not in (-1, record.map_index))
+
+    def may_be_own_work(task_id: str, map_index: int) -> bool:
+        if map_index < 0 or record.map_index < 0:
+            return True
+        if graph.nodes[task_id].has_same_groups(node):
+            return map_index == record.map_index
+        return not was_rejected
+
+    instances = attempts.read_successful_instances(record, node.children)
+    instances = [instance for instance in instances if may_be_own_work(*instance)]
     return [f"{task_id}[{map_index}]" if map_index >= 0 else task_id for task_id, map_index in instances]

@@ -17,6 +17,7 @@ from airflow_handoff._schema.entries import (
     Answer,
     Marked,
     Outcome,
+    Requested,
     Requester,
     Snapshot,
     Withdrawn,
@@ -53,9 +54,13 @@ class RecordedRequest:
 
     @property
     def outcome(self) -> Outcome | None:
-        """The outcome that the task reported, unless a retry has asked again since."""
-        outcomes = reversed(self.filter_entries(Outcome))
-        return next((entry.details for entry in outcomes if get_attempt_id(entry) == self.ti_id), None)
+        """The outcome that the task reported, unless a retry or another ``ask()`` has asked since."""
+        for details in self._request_details:
+            if isinstance(details, Outcome):
+                return details
+            if isinstance(details, Requested):
+                return None
+        return None
 
     @property
     def intervention(self) -> Ending | None:

@@ -2,41 +2,59 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 from airflow_handoff._schema import entries
 from airflow_handoff._schema.formats import FormatTooNew
-from airflow_handoff._store.audit_log import LogEntry
+from airflow_handoff._store import attempts, audit_log, earlier_instances, history
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.past_events import PastEvent
 from airflow_handoff.hitl.presentation.earlier_attempts import (
     EarlierAttempts,
     EarlierDecision,
-    select_earlier_decision,
+    QuestionIdentity,
+    hash_subject,
 )
-from airflow_handoff.hitl.presentation.status import Ending, Reply
-from airflow_handoff.hitl.question import APPROVE
 from airflow_handoff.hitl.recovery import list_lost_objections
-from airflow_handoff.server.services.audit import corrected_cells, effects, reading, snapshots
-from airflow_handoff.server.services.audit.effects import AnswerEntry
-from airflow_handoff.server.services.audit.requests import RecordedRequest, TaskRequests, read_task_requests
+from airflow_handoff.server.services.audit.earlier_decisions import iter_decisions
+from airflow_handoff.server.services.audit.requests import (
+    RecordedRequest,
+    TaskRequests,
+    get_attempt_id,
+    map_attempts_to_requests,
+    read_known_requests,
+    read_task_requests,
+)
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.tasks.past_events import read_past_events
 
 
+def select_tasks_with_past(requests: Sequence[StoredRequest]) -> list[RequestRecord]:
+    """Return the instances that have restarted, or are pending and younger than an outcome of their task."""
+    restarted = [request.record for request in requests if request.record.is_restarted]
+    first_attempts = [
+        request.record for request in requests if request.is_open and not request.record.is_restarted
+    ]
+    instances = [record for record in first_attempts if record.map_index >= 0 or record.iteration]
+    return [*restarted, *earlier_instances.filter_created_after_outcome(instances)]
+
+
 def read_earlier_attempts(request: StoredRequest, recorded: TaskRequests) -> EarlierAttempts:
     """Return the decision before the last clear, and the objections before a retry."""
-    if not request.record.is_restarted or (request.state and request.state.callback):
+    if request.state and request.state.callback:
         return EarlierAttempts()
-    decision = select_earlier_decision(_list_last_decisions(recorded.cleared), request.question.subject)
+    position = request.call.position if request.call else None
+    question = QuestionIdentity(request.digest, hash_subject(request.question.subject), position)
+    decision = _find_earlier_decision(request.record, recorded, question)
     return EarlierAttempts(decision, _read_lost_objections(request, recorded.current))
 
 
-def describe_earlier_decisions(record: RequestRecord) -> dict[str, Any]:
-    """Return the decisions before the last clear to the calling task, whose subject is not known yet."""
-    cleared = read_task_requests([record])[record.ti_id].cleared
-    return {"decisions": [decision.serialize() for decision in _list_last_decisions(cleared)]}
+def describe_earlier_decision(record: RequestRecord, question: Sequence[Any]) -> dict[str, Any]:
+    """Return that decision to the calling task, which notifies users before it stores its question."""
+    recorded = read_task_requests([record])[record.ti_id]
+    decision = _find_earlier_decision(record, recorded, QuestionIdentity(*question))
+    return {"decision": decision.serialize() if decision else None}
 
 
 def _read_lost_objections(request: StoredRequest, recorded: RecordedRequest) -> tuple[PastEvent, ...]:
@@ -50,80 +68,52 @@ def _read_lost_objections(request: StoredRequest, recorded: RecordedRequest) -> 
     return list_lost_objections(events, request.state, request.call, record.try_number)
 
 
-def _list_last_decisions(cleared: Sequence[RecordedRequest]) -> list[EarlierDecision]:
-    """Return the decisions of the latest request that has any. A pending one may have been cleared since."""
-    for request in reversed(cleared):
-        if decisions := list(_iter_decisions(request)):
-            return decisions
-    return []
+def _find_earlier_decision(
+    record: RequestRecord, recorded: TaskRequests, question: QuestionIdentity
+) -> EarlierDecision | None:
+    """Return the latest decision about a question. A pending request may have been cleared since."""
+    cleared = _read_moved_requests(record, recorded, question.digest) or recorded.cleared
+    decisions = [decision for request in cleared for decision in iter_decisions(request)]
+    if question.call_position is not None:
+        with_subject = [
+            item for item in decisions if hash_subject(item.subject or "") == question.subject_hash
+        ]
+        at_position = [
+            item for item in with_subject or decisions if item.question_number == question.call_position
+        ]
+        decisions = at_position or with_subject
+    return decisions[-1] if decisions else None
 
 
-def _iter_decisions(request: RecordedRequest) -> Iterator[EarlierDecision]:
-    outcomes = request.filter_entries(entries.Outcome)
-    for outcome in outcomes:
-        ending = request.convert_outcome(outcome.details)
-        if ending.options or ending.outcome in ("answered", "branched", "answered_by_rule"):
-            yield _build_decision(request, ending, outcome)
-    # The task may have failed, or have been cleared, before it could process the deciding answer.
-    for answer in request.filter_entries(entries.Answer)[-1:]:
-        details = answer.details
-        is_deciding = not details.is_vote or (details.recovery and details.recovery.rejects)
-        if is_deciding and all(outcome.id < answer.id for outcome in outcomes):
-            delegator = details.on_behalf_of.name if details.on_behalf_of else None
-            options = tuple(details.chosen_options or ())
-            reply = Reply(reading.get_respondent(answer).name, options, details.responded_at, delegator)
-            yield _build_decision(request, Ending("answered", (reply,)), answer)
-    if not request.is_released:
-        for mark in request.filter_entries(entries.Marked):
-            yield _build_decision(request, Ending("marked", by=mark.owner or ""), mark)
+def _read_moved_requests(record: RequestRecord, recorded: TaskRequests, digest: str) -> list[RecordedRequest]:
+    """Return the cleared requests of other instances that asked the same.
 
-
-def _build_decision(
-    request: RecordedRequest, ending: Ending, entry: LogEntry[entries.Decision]
-) -> EarlierDecision:
-    snapshot = entry.details.question or request.question
-    answered_at = ending.replies[-1].at if ending.replies and not ending.timedout else None
-    decision = EarlierDecision(
-        ending, answered_at or entry.logged_at, snapshot.subject if snapshot else None, ti_id=request.ti_id
+    A clear can move an item to another map index, and it replaces the later iterations of a loop.
+    """
+    digest = next(iter(_list_digests(recorded.current)), digest)  # A correction changes it.
+    if record.map_index < 0 and (recorded.cleared or not record.iteration):
+        return []
+    if recorded.cleared and digest in _list_digests(recorded.cleared[-1]):
+        return []
+    matches = earlier_instances.read_decisions_before(record, digest if record.map_index >= 0 else None)
+    if not matches:
+        return []
+    since = attempts.read_run_creation_time(record.dag_id, record.run_id)
+    matches = [entry for entry in matches if entry.logged_at >= since]
+    tasks = {entry.task for entry in matches}
+    by_attempt = map_attempts_to_requests(
+        audit_log.read_task_entries(tasks, history.EVENTS), read_known_requests(tasks)
     )
-    if ending.options != (APPROVE,):
-        return decision
-    answers = _list_deciding_answers(request, ending)
-    if snapshot is None:  # audit_snapshots is off.
-        records = [answer.details.recovery for answer in answers if answer.details.recovery]
-        return decision._replace(is_corrected=any(record.is_correction for record in records))
-    released_table = snapshot.table if isinstance(entry.details, entries.Outcome) else None
-    change_count = _count_changes(answers, released_table)
-    return decision._replace(is_corrected=change_count > 0, change_count=change_count)
+    current_ids = attempts.read_current_states(record.dag_id, record.run_id, record.task_id)
+    uncleared_ids = {by_attempt[ti_id].ti_id for ti_id in current_ids if ti_id in by_attempt}
+    latest_ids = dict.fromkeys(by_attempt[get_attempt_id(entry)].ti_id for entry in matches)
+    requests = [by_attempt[ti_id] for ti_id in latest_ids if ti_id not in uncleared_ids]
+    # If this instance showed the same before the clear, the items are equal, and none has moved.
+    own_openings = [request.snapshots[-1:] for request in recorded.cleared[-1:]]
+    return [request for request in requests if request.snapshots[-1:] not in own_openings]
 
 
-def _list_deciding_answers(request: RecordedRequest, ending: Ending) -> list[AnswerEntry]:
-    """Return the deciding answer, or all votes of its round, because a correction outlives its vote."""
-    if not ending.replies:
-        return []
-    reply = ending.replies[-1]
-    answers = request.filter_entries(entries.Answer)
-    voter = entries.Voter(name=reply.name, options=list(reply.options), at=reply.at)
-    last_answer = effects.find_vote_entry(voter, answers)
-    if last_answer is None:
-        return []
-    if not last_answer.details.is_vote:
-        return [last_answer]
-    return [answer for answer in answers if _get_round(answer) == _get_round(last_answer)]
-
-
-def _get_round(answer: AnswerEntry) -> int:
-    return answer.details.recovery.question_number if answer.details.recovery else 1
-
-
-def _count_changes(answers: Sequence[AnswerEntry], released_table: entries.StoredTable | None) -> int:
-    """Count the corrected values and the excluded rows. The task has counted those of a released table."""
-    places = {
-        (correction.field, correction.row, correction.column)
-        for answer in answers
-        for correction in corrected_cells.read_corrections(answer)
-    }
-    if released_table is None:
-        return len(places)
-    table = snapshots.to_shown_table(released_table)
-    return table.change_count + sum(field != (table.field or "result") for field, _, _ in places)
+def _list_digests(request: RecordedRequest) -> list[str]:
+    return [
+        entry.details.digest for entry in request.filter_entries(entries.Decision) if entry.details.digest
+    ]

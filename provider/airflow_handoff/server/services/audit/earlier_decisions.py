@@ -1,0 +1,95 @@
+"""Summarize how a cleared request was decided. This may block on the database."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from airflow_handoff._schema import entries
+from airflow_handoff._store.audit_log import LogEntry
+from airflow_handoff.hitl.presentation.earlier_attempts import (
+    EarlierDecision,
+)
+from airflow_handoff.hitl.presentation.status import Ending, Reply
+from airflow_handoff.hitl.question import APPROVE
+from airflow_handoff.server.services.audit import corrected_cells, effects, reading, snapshots
+from airflow_handoff.server.services.audit.effects import AnswerEntry
+from airflow_handoff.server.services.audit.requests import RecordedRequest
+
+
+def iter_decisions(request: RecordedRequest) -> Iterator[EarlierDecision]:
+    """Yield the decisions of a request, oldest first. Each call of ``ask()`` has one."""
+    outcomes = request.filter_entries(entries.Outcome)
+    for outcome in outcomes:
+        ending = request.convert_outcome(outcome.details)
+        if ending.options or ending.outcome in ("answered", "branched", "answered_by_rule"):
+            yield _build_decision(request, ending, outcome)
+    # The task may have failed, or have been cleared, before it could process the deciding answer.
+    for answer in request.filter_entries(entries.Answer)[-1:]:
+        details = answer.details
+        is_deciding = not details.is_vote or (details.recovery and details.recovery.rejects)
+        if is_deciding and all(outcome.id < answer.id for outcome in outcomes):
+            delegator = details.on_behalf_of.name if details.on_behalf_of else None
+            options = tuple(details.chosen_options or ())
+            reply = Reply(reading.get_respondent(answer).name, options, details.responded_at, delegator)
+            yield _build_decision(request, Ending("answered", (reply,)), answer)
+    if not request.is_released:
+        for mark in request.filter_entries(entries.Marked):
+            yield _build_decision(request, Ending("marked", by=mark.owner or ""), mark)
+
+
+def _build_decision(
+    request: RecordedRequest, ending: Ending, entry: LogEntry[entries.Decision]
+) -> EarlierDecision:
+    snapshot = entry.details.question or request.question
+    answered_at = ending.replies[-1].at if ending.replies and not ending.timedout else None
+    answers = _list_deciding_answers(request, ending)
+    decision = EarlierDecision(
+        ending,
+        answered_at or entry.logged_at,
+        snapshot.subject if snapshot else None,
+        ti_id=request.ti_id,
+        map_index=entry.task_key.map_index,
+        question_number=_get_round(answers[-1] if answers else entry),
+    )
+    if ending.options != (APPROVE,):
+        return decision
+    if decision.question_number > 1 and any(answer.details.is_vote for answer in answers):
+        return decision._replace(is_corrected=True)  # It was revised, and is now back at its first draft.
+    if snapshot is None:  # audit_snapshots is off.
+        records = [answer.details.recovery for answer in answers if answer.details.recovery]
+        return decision._replace(is_corrected=any(record.is_correction for record in records))
+    released_table = snapshot.table if isinstance(entry.details, entries.Outcome) else None
+    change_count = _count_changes(answers, released_table)
+    return decision._replace(is_corrected=change_count > 0, change_count=change_count)
+
+
+def _list_deciding_answers(request: RecordedRequest, ending: Ending) -> list[AnswerEntry]:
+    """Return the deciding answer, or all votes of its round, because a correction outlives its vote."""
+    if not ending.replies:
+        return []
+    reply = ending.replies[-1]
+    answers = request.filter_entries(entries.Answer)
+    voter = entries.Voter(name=reply.name, options=list(reply.options), at=reply.at)
+    last_answer = effects.find_vote_entry(voter, answers)
+    if last_answer is None:
+        return []
+    if not last_answer.details.is_vote:
+        return [last_answer]
+    return [answer for answer in answers if _get_round(answer) == _get_round(last_answer)]
+
+
+def _get_round(entry: LogEntry[entries.Decision]) -> int:
+    return entry.details.recovery.question_number if entry.details.recovery else 1
+
+
+def _count_changes(answers: Sequence[AnswerEntry], released_table: entries.StoredTable | None) -> int:
+    """Count the corrected values and the excluded rows. The task has counted those of a released table."""
+    places = {
+        (correction.field, correction.row, correction.column)
+        for answer in answers
+        for correction in corrected_cells.read_corrections(answer)
+    }
+    if released_table is None:
+        return len(places)
+    table = snapshots.to_shown_table(released_table)
+    return table.change_count + sum(field != (table.field or "result") for field, _, _ in places)
