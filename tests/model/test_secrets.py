@@ -113,6 +113,20 @@ def test_a_shared_channel_can_approve_only_what_its_modal_shows(airflow, payee, 
     assert ("Approve" in airflow.slack.buttons("CPAYEES")) == can_approve
 
 
+@pytest.mark.full
+def test_a_corrected_cell_is_masked_before_and_after_the_task_resumes(airflow):
+    rows = [{"id": "A", "amount": 1.5, "secret_price": 2.5}]
+    run = Review(airflow, rows, row_key="id", edit=["secret_price"])
+    body = {"options": ["Approve"], "data": {"row_changes": {"A": {"secret_price": 731.25}}}}
+    assert airflow.call("ada", "POST", f"{run.api}/answer/review", json=body).is_success
+    for _ in range(2):
+        page = run.open("bob")
+        assert (page.status, "731.25" in page.text) == (200, False)
+        airflow.advance(run.dag_id)
+    assert re.search(r"Ada Example[^.]* changed", page.text), page.text
+    assert run.paid[0][0]["secret_price"] == 731.25
+
+
 def test_an_answer_to_a_standard_operator_is_masked(airflow):
     params = {"password": Param("", type="string")}
     run = Payments(airflow, lambda: HITLEntryOperator(task_id="ask", subject="Log in", params=params))

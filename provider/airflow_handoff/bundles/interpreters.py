@@ -6,11 +6,12 @@ The bundle itself has no path of this machine, so that it is reproducible and ru
 from __future__ import annotations
 
 import contextlib
-import hashlib
 import os
 import shutil
 import sys
 from pathlib import Path
+
+from airflow_handoff.bundles.hashing import hash_range
 
 PYTHON_VARIABLE = "AIRFLOW_HANDOFF_PYTHON"
 
@@ -49,4 +50,6 @@ def select_run_interpreter(bundle: Path) -> str:
 
 def _get_record_path(bundle: Path) -> Path:
     cache = Path(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"))
-    return cache / "airflow-handoff" / "interpreters" / hashlib.sha256(bundle.read_bytes()).hexdigest()
+    with bundle.open("rb") as stream:
+        digest = hash_range(stream, 0, bundle.stat().st_size)
+    return cache / "airflow-handoff" / "interpreters" / digest

@@ -46,7 +46,7 @@ def read_request_files(request: StoredRequest) -> RequestFiles:
         return RequestFiles(table, [snapshots.from_stored_file(file) for file in snapshot.attachments])
     values = display.get_default_values(state.question.form)
     if row and row.responded_at and APPROVE in row.chosen_options:
-        values = values | row.params_input
+        values = dict(request.build_masker()(values | row.params_input))
     return RequestFiles(state.table, state.attachments, Patch.from_form_values(values))
 
 

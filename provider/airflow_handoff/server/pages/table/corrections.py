@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
+from airflow_handoff.compat.masking import CHANGED_SUFFIX
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.masking import mask_correction
 from airflow_handoff.hitl.question import Respondent
@@ -59,5 +60,6 @@ def describe_final_corrections(
     corrections = []
     for correction in rows.review.compare_patches(Patch(), rows.patch):
         change = correction.format_change(formats)
-        corrections.append(replace(correction, by=authors_by_change.get((change.label, change.after))))
+        entered = change.after.removesuffix(CHANGED_SUFFIX)  # The timeline has only the mask.
+        corrections.append(replace(correction, by=authors_by_change.get((change.label, entered))))
     return group_changes(corrections, rows, formats)
