@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from datetime import timedelta
+from datetime import datetime, timedelta, timezone
 
 import pytest
+from dev.payments import Payments
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL, QUORUM
 
-from airflow_handoff.operators.hitl import EscalationStep, Group
+from airflow_handoff.operators.hitl import ApprovalOperator, EscalationStep, Group
 
 
 def read_page(run, user):
@@ -66,3 +67,19 @@ def test_a_correction_is_announced_once_with_its_effect_on_the_recipient(airflow
     assert effect.startswith("Your approval no longer counts")
     assert votes == "bob approved."
     assert effect not in read_last_email(run, "cleo")
+
+
+@pytest.mark.full
+def test_distinct_from_excludes_the_user_whose_slot_a_stand_in_has_filled(airflow):
+    def build():
+        groups = [Group(name="finance", users=["bob", "cleo"]), Group(name="cfo", users=["dan"])]
+        first = ApprovalOperator(task_id="first", subject="Order?", groups=groups)
+        first >> ApprovalOperator(task_id="second", subject="Pay?", distinct_from="first")
+
+    run = Payments(airflow, build)
+    until = (datetime.now(timezone.utc) + timedelta(days=1)).isoformat()
+    assert run.call("dan", "POST", "/handoff/v1/delegations", to="cleo", until=until).is_success
+    run.answer("first", "Approve", user="cleo")
+    run.answer("first", "Approve", user="bob")
+    run.answer("second", "Approve", user="dan", status=403)
+    run.answer("second", "Approve", user="ada")

@@ -147,6 +147,6 @@ def _extract_users(record: Mapping[str, Any]) -> list[Respondent]:
     return [
         Respondent.from_value(vote[role])
         for vote in votes
-        for role in ("respondent", "on_behalf_of")
+        for role in ("respondent", "on_behalf_of", "stands_in_for")
         if vote.get(role)
     ]
