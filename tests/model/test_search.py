@@ -33,7 +33,7 @@ ROWS = [
         "due": date(2027, 1, 31) if number % 2 else None,
         "password": "made-up-secret",
     }
-    for number, supplier in enumerate(["AT&T", *["Acme"] * 298, "Müller"])
+    for number, supplier in enumerate(["AT&T", *["Acme"] * 297, "ÉCOLE", "Müller"])
 ]
 TABLE = {"row_key": "number", "edit": ["amount"], "allow_exclude": True}
 #: Each is in only one place of one request.
@@ -56,7 +56,7 @@ def find_words(run, page, words):
 @pytest.mark.compat
 def test_inbox_finds_the_same_cells_as_the_history(airflow):
     run = Review(airflow, ROWS, **TABLE, **QUORUM)
-    found = ["at&t", "INV-0299", "MÜLLER payment", "1450.50", "2027-01-31"]
+    found = ["at&t", "ÉCOLE", "école", "INV-0299", "MÜLLER payment", "1450.50", "2027-01-31"]
     words = [*found, "INV-0300", "made-up-secret"]
     assert find_words(run, "inbox", words) == found
     run.approve("ada", row_changes={"INV-0100": {"amount": "7.25"}}, excluded_rows={"INV-0250": "Paid"})

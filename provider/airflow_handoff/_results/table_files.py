@@ -31,7 +31,7 @@ def encode_file(value: object) -> bytes:
 def build_search_text(table: ShownTable, content: bytes) -> str:
     """Return the text in which the inbox searches a file of rows, whose secrets are masked already."""
     texts = search_text.iter_cell_texts(json.loads(content), json.loads(table.columns), table.key_columns)
-    return search_text.join_cell_texts(texts)
+    return json.dumps(search_text.join_cell_texts(texts))  # The audit log escapes it in the same way.
 
 
 def summarize_table(review: Review) -> ShownTable:

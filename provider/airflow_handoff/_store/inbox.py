@@ -154,7 +154,7 @@ def _match_word_in_table(word: str) -> ColumnElement[bool]:
     else:
         is_own = [*match_same_task(xcom_model, TI), xcom_model.map_index == TI.map_index]
     sha256 = _select_state_field("result", "table", "released", "sha256")
-    cells = select_json_as_text(type_coerce(xcom_model.value, JSON)["cells"])
+    cells = select_json_as_text(type_coerce(xcom_model.value, JSON)["cells"].as_string())
     files = select(xcom_model.key).where(
         *is_own, xcom_model.key == XCom.FILE + sha256, match_json_substring(cells, word)
     )

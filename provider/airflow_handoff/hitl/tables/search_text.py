@@ -25,9 +25,9 @@ def join_cell_texts(texts: Iterable[str], max_chars: int = MAX_CHARS) -> str:
         cells[cell] = None
         if 2 * len(cells) > max_chars:  # Each needs at least one character and a space.
             break
-    text = json.dumps(" ".join(cells).replace("\0", " "))  # PostgreSQL cannot store NUL in an XCom.
+    text = json.dumps(" ".join(cells))
     if len(text) > max_chars:
         # Cut the JSON string at a space, which cannot be part of an escape sequence.
         whole_words = text[1:max_chars].rpartition(" ")[0]
         text = f'"{whole_words}"'
-    return str(json.loads(text)).encode(errors="replace").decode()
+    return str(json.loads(text))
