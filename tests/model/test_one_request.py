@@ -9,6 +9,7 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 from airflow.models import Log
+from airflow.providers.standard.operators.hitl import ApprovalOperator as StandardApprovalOperator
 from airflow.sdk import Param, task, task_group
 from airflow.utils.session import create_session
 from dev.payments import Payments, pay, review
@@ -240,3 +241,12 @@ def test_each_iteration_of_a_cleared_loop_names_its_own_decision(airflow):
     assert list(answer_iterations()) == [None, None]
     assert run.call("rita", "POST", f"{run.path}/clear", dry_run=False).is_success
     assert re.findall(r"“(\w+)”", str(list(answer_iterations()))) == ["No", "Yes"]
+
+
+@pytest.mark.full
+def test_rejection_that_a_standard_operator_has_lost_is_shown(airflow):
+    run = Payments(airflow, lambda: StandardApprovalOperator(task_id="ask", subject="Pay?", **RETRY))
+    path = f"/handoff/v1/dags/{run.dag_id}/runs/R/answer/ask"
+    assert airflow.call("ada", "POST", path, json={"options": ["Reject"]}).is_success
+    assert airflow.advance(run.dag_id, kill_after=1)
+    assert "Ada Example rejected" in read_list_rows(run, "inbox", "bob")[0]

@@ -17,6 +17,7 @@ from airflow_handoff.hitl.presentation.earlier_attempts import (
     hash_subject,
 )
 from airflow_handoff.hitl.recovery import list_lost_objections
+from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.server.services.audit.earlier_decisions import iter_decisions
 from airflow_handoff.server.services.audit.requests import (
     RecordedRequest,
@@ -26,7 +27,7 @@ from airflow_handoff.server.services.audit.requests import (
     read_known_requests,
     read_task_requests,
 )
-from airflow_handoff.server.services.request import StoredRequest
+from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.tasks.past_events import read_past_events
 
 
@@ -59,13 +60,19 @@ def describe_earlier_decision(record: RequestRecord, question: Sequence[Any]) ->
 
 def _read_lost_objections(request: StoredRequest, recorded: RecordedRequest) -> tuple[PastEvent, ...]:
     record = request.record
-    if request.state is None or all(entry.details.ti_id == record.ti_id for entry in recorded.entries):
+    if all(entry.details.ti_id == record.ti_id for entry in recorded.entries):
+        return ()
+    if request.state is None and request.status is RequestStatus.BUSY:  # It may have yet to store its votes.
         return ()
     try:
         events = read_past_events(record)
     except FormatTooNew:  # The timeline reports that entry.
         return ()
-    return list_lost_objections(events, request.state, request.call, record.try_number)
+    # Other providers and programs recover no answers.
+    state = request.state or RequestState(
+        approval_key=record.task_id, kind="approval", question=request.question
+    )
+    return list_lost_objections(events, state, request.call, record.try_number)
 
 
 def _find_earlier_decision(
