@@ -13,18 +13,23 @@ import sqlalchemy
 from airflow.cli import cli_parser
 from airflow.models import Trigger
 from airflow.providers.standard.operators.hitl import HITLEntryOperator
-from airflow.sdk import Param
+from airflow.sdk import Param, task
+from airflow.sdk.log import mask_secret
 from airflow.utils.session import create_session
 from cryptography.fernet import Fernet
 from dev.payments import Payments
 from dev.receivers import run_web_server
+from pydantic import BaseModel, Field
 from tests.model.channels.markers import MANUAL, SHAPES, USERS, MarkedRequest, read_shown_kinds
+from tests.model.history_pages import open_request_page, read_list_rows
 from tests.model.reviews import Review
 from tests.tiers import list_seeds
 
 from airflow_handoff._store import audit_log
 from airflow_handoff.compat.versions import get_airflow_version
+from airflow_handoff.decorators import ask
 from airflow_handoff.notifications.slack import RequestSlackMessage
+from airflow_handoff.notifications.webhook import RequestWebhook
 
 
 @pytest.fixture
@@ -46,6 +51,13 @@ def tools(airflow, cli, monkeypatch, tmp_path, capfd, caplog):
             webhooks=webhooks,
             read_log=read_log,
         )
+
+
+class Card(BaseModel):
+    """A result with a password that has no sensitive name."""
+
+    holder: str
+    pin: str = Field(json_schema_extra={"format": "password"})
 
 
 def read_answers(run):
@@ -222,3 +234,41 @@ def test_the_recipes_erase_every_marker(tools, scope):
     assert list_tables_with(markers) == set()
     assert other.dag_id in other.call("admin", "GET", "/handoff/history").text
     assert "Stays" in other.call("admin", "GET", f"/handoff/v1/audit?full=true&dag_id={other.dag_id}").text
+
+
+@pytest.mark.full
+def test_the_password_format_masks_a_read_only_result(airflow):
+    card = Card(holder="Otto", pin="madeup8841")
+    run = Review(airflow, [card], list[Card])
+    texts = [run.open("ada").text]
+    run.approve("ada")
+    texts += [run.open("ada").text, airflow.read_audit_log(run.dag_id)]
+    assert [("Otto" in text, card.pin in text) for text in texts] == [(True, False)] * 3
+    assert run.paid == [[card]]
+
+
+@pytest.mark.full
+def test_a_known_secret_in_an_initial_form_value_stays_masked(airflow):
+    url = "sftp://otto:madeup8841@files"
+    received = []
+
+    def converse():
+        mask_secret("madeup8841")
+        received.append(ask("Upload?", form={"target": url}).form["target"])
+
+    run = Payments(airflow, lambda: task.asking(task_id="ask")(converse)())
+    texts = read_list_rows(run, "inbox")
+    run.answer("ask", "OK", target=url)
+    texts += [open_request_page(run).text, airflow.read_audit_log(run.dag_id)]
+    assert [("otto" in text, "madeup8841" in text) for text in texts] == [(True, False)] * 3
+    assert received == [url]
+
+
+@pytest.mark.full
+def test_the_webhook_of_a_request_without_assignees_gets_no_correctable_value(tools):
+    notifiers = dict.fromkeys(("notifiers", "answered_notifiers"), RequestWebhook())
+    run = Review(tools.airflow, {"salary": "grade-one"}, edit=["salary"], **notifiers)
+    run.approve("ada", salary="grade-two")
+    asked, answered = (json.loads(webhook["body"]) for webhook in tools.webhooks)
+    assert (asked["person"], answered["person"]["name"]) == (None, "rita")
+    assert "grade" not in str([asked, answered])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import logging
 from typing import TYPE_CHECKING, Any
 
@@ -10,10 +11,12 @@ from airflow.sdk.timezone import utcnow
 from airflow_handoff._airflow import plugin_calls
 from airflow_handoff._request import arguments, assignees, conditions, questions, uploads
 from airflow_handoff._request.definition import RequestArguments
+from airflow_handoff._schema.formats import MASKED_FORM
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.params import list_inherited_params
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.policy import Rules
+from airflow_handoff.hitl.question import Question
 from airflow_handoff.hitl.respondent import Respondent
 from airflow_handoff.hitl.state import RequestState
 
@@ -82,8 +85,20 @@ def create_state(request_args: RequestArguments, context: Context, *, is_new_req
         people_at=utcnow() if request_args.effective_policy.has_resolver else None,
         signed_links=request_args.signed_links,
         dag_params=dag_params,
+        masked_form=_record_masked_values(question),
     )
     return state.replace_question(question)  # This also computes the digest.
+
+
+def _record_masked_values(question: Question) -> str | None:
+    """Return the form values that contain a secret, because later processes may not read its connection."""
+    if not question.form:
+        return None
+    from airflow_handoff.compat.secrets import redact_in_task
+
+    masked = {name: redact_in_task(field.value) for name, field in question.form.items()}
+    values = {name: value for name, value in masked.items() if value != question.form[name].value}
+    return json.dumps({"version": MASKED_FORM.version, "values": values}, default=str) if values else None
 
 
 def assign_users(state: RequestState, request_args: RequestArguments, context: Context) -> RequestState:

@@ -78,8 +78,8 @@ def build_shown_result(
         return without_value
     for key in edited:
         json_result[key] = mask_passwords(json_result[key], fields[to_field_name(key)])
-    value = dump_with_masks(json_result)
     types = _infer_record_schema([result], table_field) if table_field else infer_schema([result])
+    value = dump_with_masks(mask_passwords(json_result, types))
     with_value = without_value.model_copy(update={"value": value, "types": json.dumps(types)})
     if len(render_result(with_value, ENGLISH)) > MAX_CHARS:
         return without_value
@@ -214,13 +214,17 @@ def infer_zone_keyword(cells: Sequence[Any]) -> dict[str, bool]:
 
 
 def collect_model_labels(records: Sequence[Any]) -> dict[str, dict[str, Any]]:
-    """Return the title of each field of the models among *records*, and mark the computed ones."""
+    """Return the title of each field of the models in *records*, and mark computed ones and passwords."""
     labels: dict[str, dict[str, Any]] = {}
     for model in dict.fromkeys(map(type, records)):
         if not issubclass(model, BaseModel):
             continue
         for key, name in keys.get_attributes_by_json_key(model).items():
-            labels.setdefault(key, {"title": _choose_title(model.model_fields[name].title, key)})
+            field = model.model_fields[name]
+            labels.setdefault(key, {"title": _choose_title(field.title, key)})
+            extra = field.json_schema_extra
+            if isinstance(extra, dict) and extra.get("format") == "password":
+                labels[key]["format"] = "password"
         for key, name in keys.get_computed_attributes_by_key(model).items():
             title = _choose_title(model.model_computed_fields[name].title, key)
             labels.setdefault(key, {"title": title, "readOnly": True})

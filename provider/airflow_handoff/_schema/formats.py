@@ -42,6 +42,8 @@ REQUEST_STATE = Format("request state", 6)
 TABLE_SUMS = Format("sums of a table", 1)
 #: Another field of the state. Version 2 adds each failed delivery to the summary that earlier releases read.
 UNDELIVERED = Format("record of failed deliveries", 2)
+#: Another field of the state, which only a form with a known secret has. Earlier releases drop it.
+MASKED_FORM = Format("record of masked form values", 1)
 #: Version 2 adds the attempt ID to every entry, and the requester and the question to answers.
 #: The history searches the JSON text, so the spacing of ``json.dumps`` and the key order are part of it:
 #: ``question`` starts with ``subject``, and the text from there to ``responded_at`` is searched.

@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from airflow_handoff._schema.formats import MASKED_FORM
 from airflow_handoff.compat.masking import MASK
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields.display import recover_original_values
@@ -18,7 +19,7 @@ from airflow_handoff.hitl.votes import list_current_votes
 
 #: ``redact_in_task`` or ``redact_on_server``, which take a value and the names in ``not_secret``.
 ProcessMasker = Callable[[Any, Collection[str]], Any]
-#: In the HITL row, this keyword of a field's schema has its value with the masks of the result.
+#: In the HITL row, this keyword of a field's schema has its value with the masks of the task.
 _SHOWN_KEYWORD = "x-handoff-shown"
 _ROW_CHANGES, _EXCLUDED_ROWS = PATCH_FIELDS
 
@@ -29,7 +30,7 @@ def build_form_masker(
     """Return the function that masks any values of a form, also invalid ones.
 
     It masks sensitive names, the format ``password``, the secrets that this process knows, and those that the
-    task has masked in the result.
+    task has masked in the result or the form.
 
     :param state: The request's state, unless only its HITL row is available.
     :param not_secret: The names that the Dag exempts, if there is no state.
@@ -47,8 +48,10 @@ def build_form_masker(
             value = mask_passwords(value, form[name].schema)
         return redact({name: value}, not_secret)[name]
 
-    if state and result:
-        shown = _select_masked_fields(result, result.proposed_value or result.value)
+    if state:
+        shown = _read_masked_form(state)
+        if result:
+            shown |= _select_masked_fields(result, result.proposed_value or result.value)
     else:
         shown = {
             name: field.schema[_SHOWN_KEYWORD]
@@ -86,13 +89,26 @@ def mask_correction(correction: Correction, mask_values: Redact) -> Correction:
     return replace(correction, before=masked["before"][column], after=masked["after"][column])
 
 
-def add_shown_values(row_params: Mapping[str, Any], result: ShownResult) -> dict[str, Any]:
-    """Return the form of a HITL row with the result's masks, for the time before and after its state."""
+def add_shown_values(row_params: Mapping[str, Any], state: RequestState) -> dict[str, Any]:
+    """Return the form of a HITL row with the task's masks, for the time before and after its state."""
     params = dict(row_params)
-    for name, value in _select_masked_fields(result, result.value).items():
+    shown = _read_masked_form(state)
+    if state.result:
+        shown |= _select_masked_fields(state.result, state.result.value)
+    for name, value in shown.items():
         if name in params:
             params[name] = {**params[name], "schema": {**params[name]["schema"], _SHOWN_KEYWORD: value}}
     return params
+
+
+def _read_masked_form(state: RequestState) -> dict[str, Any]:
+    """Leave out the fields that correct a result, whose masks follow ``not_secret`` and each revision."""
+    if state.masked_form is None:
+        return {}
+    record = json.loads(state.masked_form)
+    MASKED_FORM.check_version(record)
+    result_fields = set(map(to_field_name, state.result.edited if state.result else ()))
+    return {name: value for name, value in record["values"].items() if name not in result_fields}
 
 
 def _select_masked_fields(result: ShownResult, shown_json: str | None) -> dict[str, Any]:

@@ -314,6 +314,7 @@ class RequestState(_FrozenModel):
     :param reassignments: Reassignments, which apply only to this task's requests.
     :param held: The digest of the result pending approval, if that is stored elsewhere.
     :param result: That result, for display. Requests from before 0.3 have only their body.
+    :param masked_form: The initial form values in which the first process has masked a secret, as JSON.
     :param result_round: The round in which that result was stored. Before 0.3, no revision replaced it.
     :param ti_id: The task instance ID, which changes with each attempt.
     :param row_people: The assignees in Airflow's HITL row, which Airflow's endpoint uses for authorization.
@@ -362,6 +363,7 @@ class RequestState(_FrozenModel):
     digest: str = ""
     held: str | None = None
     result: ShownResult | None = None
+    masked_form: str | None = None
     result_round: int = 1
     try_number: int = 1
     ti_id: Annotated[str, BeforeValidator(str)] | None = None
@@ -416,14 +418,9 @@ class RequestState(_FrozenModel):
             omitted["result"] = {"table"}
         if self.result_round == 1:
             omitted["result_round"] = True
-        if self.first_asked_at is None:
-            omitted["first_asked_at"] = True
-        if not self.reminded_at:
-            omitted["reminded_at"] = True
-        if not self.turned_away:
-            omitted["turned_away"] = True
-        if not self.dag_params:
-            omitted["dag_params"] = True
+        for name in ("masked_form", "first_asked_at", "reminded_at", "turned_away", "dag_params"):
+            if not getattr(self, name):
+                omitted[name] = True
         if self.routing is None:
             omitted.update(routing=True, routing_dag_version=True)
         if not self.attachments:

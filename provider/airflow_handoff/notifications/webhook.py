@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import time
+from dataclasses import replace
 from typing import TYPE_CHECKING
 from uuid import UUID, uuid4, uuid5
 
@@ -61,9 +62,22 @@ class RequestWebhook(RequestNotifier):
     def _build_notifications(self, context: Context) -> list[Notification]:
         """Fall back to one shared notification if there are no recipients."""
         notifications = super()._build_notifications(context)
-        return notifications or build_notifications(
-            context, shared=[self.webhook_conn_id], base_url=self.base_url
+        if notifications and (self.people or get_request_state(context).question.assigned_users):
+            return notifications
+        (shared,) = build_notifications(
+            context, shared=[self.webhook_conn_id], people=(), base_url=self.base_url
         )
+        # The outcome names the requester, but goes to the receiver that got the question as a shared channel.
+        addressed = [
+            replace(
+                shared,
+                person=item.person,
+                address=item.address,
+                facts={**shared.facts, "person": item.facts["person"]},
+            )
+            for item in notifications
+        ]
+        return addressed or [shared]
 
     def send(self, letter: Notification, subject: str, context: Context) -> None:
         """Post one message."""

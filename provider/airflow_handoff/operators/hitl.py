@@ -532,7 +532,11 @@ class HITLOperator(attributes.BaseHITLOperator):
         self.defaults = None if state.defaults is None else list(state.defaults)
         self.assigned_users = [user.model_dump() for user in question.assigned_users] or None
         self.hitl_summary_extra["timeout_datetime"] = state.deadline.isoformat() if state.deadline else None
-        return self._build_row_params()
+        if state.result is None and state.masked_form is None:
+            return self._build_row_params()
+        from airflow_handoff.hitl.masking import add_shown_values
+
+        return add_shown_values(self._build_row_params(), state)
 
     def _finish_request(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
         self._update_execution(has_outcome=True)

@@ -26,7 +26,6 @@ from airflow_handoff.compat.structure import MappedOperator, add_mapped_task_che
 from airflow_handoff.compat.taskflow import DecoratedOperator, task_decorator_factory
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import PATCH_FIELDS, digest
-from airflow_handoff.hitl.masking import add_shown_values
 from airflow_handoff.hitl.policy import CONTINUE
 from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
 from airflow_handoff.hitl.presentation.result import (
@@ -423,10 +422,8 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
 
     def _expose_question(self, state: RequestState) -> Mapping[str, Any]:
         row_params = super()._expose_question(state)
-        if state.result is None:
-            return row_params
         self.body = mask_body(state.question.body, state.result)
-        return add_shown_values(row_params, state.result)
+        return row_params
 
     def _apply_corrections(
         self, runner: RequestRunner, state: RequestState, values: Mapping[str, Any]

@@ -179,7 +179,9 @@ def find_disagreements(reading, story):
             yield f"{sorted(story.turned_away)} tried to answer, but it names {sorted(tried)}"
     if story.plan.has_table and story.outcome in (None, "approved") and story.total not in text:
         yield f"the sum {story.total} is missing"
-    if reading.asked_at is not None:
+    if reading.asked_at == "":
+        yield "it does not say when it was asked"
+    elif reading.asked_at is not None:
         earliest, latest = story.asked_between
         if not earliest <= datetime.fromisoformat(reading.asked_at.replace("Z", "+00:00")) <= latest:
             yield f"it was asked by {latest}, not at {reading.asked_at}"
