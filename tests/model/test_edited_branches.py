@@ -263,6 +263,16 @@ def test_renamed_mapped_task_runs_for_the_approved_items(airflow, source):
     assert sorted(run.paid) == ["A", "C"]
 
 
+@pytest.mark.parametrize("source", ["literal", pytest.param("xcom", marks=full)])
+def test_rejection_after_a_mapped_task_was_renamed_stops_only_its_item(airflow, source):
+    run = Payments(airflow, mapped("pay", source))
+    run.answer("ask", "Approve", index=1)
+    run.deploy(mapped("transfer", source))
+    run.answer("ask", "Approve", index=0)
+    run.answer("ask", "Reject", index=2)
+    assert sorted(run.paid) == ["A", "B"]
+
+
 @full
 @pytest.mark.parametrize(
     ("items", "paid"), [("BA", []), ("BAC", []), ("ABC", ["A"])], ids=["swapped", "reordered", "appended"]

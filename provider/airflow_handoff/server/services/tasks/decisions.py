@@ -72,6 +72,7 @@ def _read_evidence(check: StartCheck, versions: RunVersions, record: RequestReco
         _may_be_marked,
         record.run_after,
         literal_index=record.map_index if check.task.has_literal_input else None,
+        edited_ids={name for name, distinct_records in item_records.items() if len(distinct_records) > 1},
     )
     derived_items = {}
     for decider in mapped_deciders:
@@ -144,11 +145,14 @@ def _read_records(
     versions: RunVersions,
     may_be_marked: Callable[[TaskRecords], bool],
     run_after: datetime | None = None,
+    *,
     literal_index: int | None = None,
+    edited_ids: Collection[str] = (),
 ) -> dict[str, dict[int, TaskRecords]]:
     """Read the records of each instance, by task and map index.
 
     :param literal_index: The map index of the starting task, if an edit can give it another item.
+    :param edited_ids: The tasks whose instances have recorded different downstream tasks.
     """
     attempts = instances.read_attempts(versions.infer_ending(run_after))
     records_by_instance = {(task_id, index): TaskRecords(**fields) for task_id, index, _, fields in attempts}
@@ -162,7 +166,11 @@ def _read_records(
                 records_by_instance[task_id, index].entries[event] = details
     by_task: dict[str, dict[int, TaskRecords]] = {}
     for task_id, index, ending, _ in attempts:
-        records = _add_choice_version(versions, task_id, ending, records_by_instance[task_id, index])
+        records = records_by_instance[task_id, index]
+        # A plain approval means the same in every version, as long as its item and its mapped tasks do.
+        has_choice = records.routing is not None or records.state == "skipped"
+        if has_choice or (task_id in edited_ids and records.state == "success"):
+            records = _add_choice_version(versions, task_id, ending, records)
         if index == literal_index:
             records = _add_question_version(versions, task_id, ending, records)
         by_task.setdefault(task_id, {})[index] = records
@@ -172,9 +180,6 @@ def _read_records(
 def _add_choice_version(
     versions: RunVersions, task_id: str, ending: starts.Ending, records: TaskRecords
 ) -> TaskRecords:
-    # A plain approval means the same in every version, as long as its item does.
-    if records.routing is None and records.state != "skipped":
-        return records
     made_in = versions.find_other_version(task_id, ending, records.followed or frozenset())
     return replace(records, made_in=made_in) if made_in else records
 
