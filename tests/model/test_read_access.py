@@ -17,6 +17,7 @@ from tests.model.roles import add_user
 from tests.unit.spreadsheets import read_sheets
 
 from airflow_handoff import workbook
+from airflow_handoff._store import audit_log
 from airflow_handoff.decorators import Question
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.operators.hitl import ApprovalOperator
@@ -32,7 +33,7 @@ APPROVERS = ADMINS | {"local_approver"}
 AUDITORS = ADMINS | {"local_auditor"}
 READERS = APPROVERS | AUDITORS
 #: The others have the same roles for another Dag, or no permission at all.
-LOGGED_IN = READERS | {"foreign_approver", "foreign_auditor", "guest"}
+LOGGED_IN = READERS | {"foreign_approver", "foreign_auditor", "without_role"}
 
 
 class Read(NamedTuple):
@@ -62,7 +63,7 @@ READS = [
     Read("/v1/audit", "run_id={run_id}", "disposal", AUDITORS),
     Read("/v1/audit", "dag_id={dag_id}&full=true", DECIDED, AUDITORS),
     Read("/v1/audit/entries", "dag_id={dag_id}", DECIDED, AUDITORS),
-    Read("/v1/audit/entries", "cursor={cursor}", DECIDED, AUDITORS),
+    Read("/v1/audit/entries", "cursor={cursor}&limit={entry_count}", DECIDED, AUDITORS),
     Read("/v1/health", "", "findings", ADMINS),
     Read("/v1/delegations", "", "delegations", LOGGED_IN),
     Read("/v1/service", "", "guard_airflow_api", LOGGED_IN),
@@ -106,9 +107,18 @@ def url_values(airflow):
     for role in ("Approver", "Auditor"):
         add_user(airflow, f"local_{role.lower()}", role, dags=f"DAG:{run.dag_id}")
         add_user(airflow, f"foreign_{role.lower()}", role, dags=f"DAG:{other.dag_id}")
-    airflow.user_ids["guest"] = airflow.add_user("guest", "Public")
+    airflow.user_ids["without_role"] = airflow.add_user("without_role", "Public")
+    # Another test adds entries of a Dag that the local auditor may not read.
+    entry_count = len(audit_log.read_raw_entries(None, cursor, limit=100))
     sha256 = hashlib.sha256(FILE.encode()).hexdigest()
-    return {"dag_id": run.dag_id, "run_id": RUN_ID, "task_id": "purchase", "sha256": sha256, "cursor": cursor}
+    return {
+        "dag_id": run.dag_id,
+        "run_id": RUN_ID,
+        "task_id": "purchase",
+        "sha256": sha256,
+        "cursor": cursor,
+        "entry_count": entry_count,
+    }
 
 
 def read_content(response):

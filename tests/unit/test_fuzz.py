@@ -272,7 +272,7 @@ def test_parsers_raise_only_their_own_errors(name: str) -> None:
     [
         (parse_manifest, MANIFEST + b"#" * 2**20, "at most 1048576 bytes"),
         (parse_manifest, b"dags: " + b"[" * 9999, "nesting"),
-        (lambda data: read_jar(io.BytesIO(data)), jar({"A": "x" * 2**20}), "at most 1048576 bytes"),
+        (lambda data: read_jar(io.BytesIO(data)), jar({"A": "x" * 2**24}), "at most 16777216 bytes"),
         (
             lambda data: read_node_manifest(io.BytesIO(data)),
             NODE_LAYOUT_PREFIX + b"[" * 2**21,

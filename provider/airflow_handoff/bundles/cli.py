@@ -71,7 +71,7 @@ def build(
     Examples:
       handoff bundle build
       handoff bundle build cmd/refunds
-      handoff bundle build --include '*.sql' --exclude data
+      handoff bundle build --include checks --exclude data
       handoff bundle build sales --platform linux/arm64 -o /opt/airflow/bundles/
     """
     from airflow_handoff._platforms import normalize_platform, read_program_platform
