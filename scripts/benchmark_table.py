@@ -20,6 +20,7 @@ HEADLINES = (
     "Filtered page of 20,000 rows",
     "Two approvals of 10,000 rows (frame)",
     "XLSX export of 100,002 rows: CPU time",
+    "History search of 50,000 requests, all dates: CPU time",
     "Launch to first request",
     "Parsing a Dag that does not use Handoff",
     "Invariant violations",
