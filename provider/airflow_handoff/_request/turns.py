@@ -1,4 +1,4 @@
-"""Let concurrent calls of ``ask()`` and ``once()`` take turns, because a task has only one HITL row."""
+"""Serialize concurrent calls of ``ask()`` and ``once()``, because a task has only one HITL row."""
 
 from __future__ import annotations
 

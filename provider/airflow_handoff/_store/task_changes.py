@@ -58,7 +58,7 @@ class ChangeGuard(Protocol):
 class _Observer:
     guard: ChangeGuard
     runs: dict[tuple[Session, str, str], ChangedRun] = field(default_factory=dict)
-    #: The cleared map indexes by session, Dag, run and task, whoever clears them.
+    #: The cleared map indexes by session, Dag, run and task, for users of any role.
     cleared_items: dict[tuple[Session, str, str, str], set[int]] = field(default_factory=dict)
 
 

@@ -129,7 +129,7 @@ class History:
             self.disagreements.append(f"{objector} was not asked again")
 
     def delegate(self):
-        """Let a delegate answer for one assignee."""
+        """Create a delegation for one assignee."""
         until = (datetime.now(timezone.utc) + 30 * TIMEOUT).isoformat()
         assert self.run.call(
             DELEGATOR, "POST", "/handoff/v1/delegations", to=DELEGATE, until=until

@@ -84,7 +84,7 @@ def list_combinations():
 
 
 def check_history(rng, first_group, second_members, delegations):
-    """Let everyone vote in a random order, one in each hour."""
+    """Cast each user's vote in a random order, one per hour."""
     members, size = first_group
     groups = {"one": members, "two": second_members}
     slots = [members] * size + [second_members]

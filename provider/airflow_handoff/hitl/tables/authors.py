@@ -151,7 +151,7 @@ def describe_corrections(
 
 
 def name_corrections(state: RequestState) -> tuple[str, ...]:
-    """Say who has corrected which fields and rows in this round, without their values."""
+    """Name the author and the fields or rows of each correction in this round, without their values."""
     votes = [vote for vote in list_current_votes(state) if vote.changed]
     lines = _describe_row_corrections(votes[-1]) if votes and state.table else []
     form_type = correction.build_form_type(state.question.form)
