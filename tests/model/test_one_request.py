@@ -224,7 +224,6 @@ def test_first_draft_of_a_revised_request_needs_review_after_a_clear(airflow):
     assert run.state("ask") == "pending"
 
 
-@pytest.mark.full
 @pytest.mark.skipif(not hasattr(task_group(lambda: None), "loop"), reason="requires Airflow 3.4")
 def test_each_iteration_of_a_cleared_loop_names_its_own_decision(airflow):
     def body():
