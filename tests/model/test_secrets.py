@@ -27,9 +27,10 @@ from tests.tiers import list_seeds
 
 from airflow_handoff._store import audit_log
 from airflow_handoff.compat.versions import get_airflow_version
-from airflow_handoff.decorators import ask
+from airflow_handoff.decorators import Question, ask
 from airflow_handoff.notifications.slack import RequestSlackMessage
 from airflow_handoff.notifications.webhook import RequestWebhook
+from airflow_handoff.operators.hitl import ApprovalOperator
 
 
 @pytest.fixture
@@ -272,3 +273,19 @@ def test_the_webhook_of_a_request_without_assignees_gets_no_correctable_value(to
     asked, answered = (json.loads(webhook["body"]) for webhook in tools.webhooks)
     assert (asked["person"], answered["person"]["name"]) == (None, "rita")
     assert "grade" not in str([asked, answered])
+
+
+def test_a_known_secret_in_a_revised_form_stays_masked(airflow):
+    url = "sftp://otto:madeup8841@files"
+
+    def revise(context, comment):
+        mask_secret("madeup8841")
+        return Question(subject="Upload here?", form={"target": url})
+
+    run = Payments(
+        airflow, lambda: ApprovalOperator(task_id="ask", subject="Upload?", revise=revise, max_rounds=2)
+    )
+    run.answer("ask", "Reject", comment="Where?")
+    run.answer("ask", "Approve", target=url)
+    texts = [open_request_page(run).text, airflow.read_audit_log(run.dag_id)]
+    assert [("otto" in text, "madeup8841" in text) for text in texts] == [(True, False)] * 2

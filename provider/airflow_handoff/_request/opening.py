@@ -85,20 +85,24 @@ def create_state(request_args: RequestArguments, context: Context, *, is_new_req
         people_at=utcnow() if request_args.effective_policy.has_resolver else None,
         signed_links=request_args.signed_links,
         dag_params=dag_params,
-        masked_form=_record_masked_values(question),
     )
+    state = record_masked_values(state, question)
     return state.replace_question(question)  # This also computes the digest.
 
 
-def _record_masked_values(question: Question) -> str | None:
-    """Return the form values that contain a secret, because later processes may not read its connection."""
+def record_masked_values(state: RequestState, question: Question) -> RequestState:
+    """Return the state with the masks of a new question's form. Later processes may not know its secrets."""
     if not question.form:
-        return None
+        return state
     from airflow_handoff.compat.secrets import redact_in_task
 
     masked = {name: redact_in_task(field.value) for name, field in question.form.items()}
     values = {name: value for name, value in masked.items() if value != question.form[name].value}
-    return json.dumps({"version": MASKED_FORM.version, "values": values}, default=str) if values else None
+    if not values:
+        return state
+    earlier_values = json.loads(state.masked_form)["values"] if state.masked_form else {}
+    record = {"version": MASKED_FORM.version, "values": earlier_values | values}
+    return state.model_copy(update={"masked_form": json.dumps(record, default=str)})
 
 
 def assign_users(state: RequestState, request_args: RequestArguments, context: Context) -> RequestState:

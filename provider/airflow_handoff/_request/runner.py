@@ -688,6 +688,7 @@ class RequestRunner:
         if problems := questions.find_question_problems(question):
             raise InvalidQuestion(" ".join(problems))
         state = apply_decision(state, replace(verdict, question=question), utcnow())
+        state = opening.record_masked_values(state, question)
         if revised_state.held is not None:
             state = transitions.adopt_revised_result(state, revised_state, question)
         self.log.info("Changes were requested. Starting round %d.", state.round)

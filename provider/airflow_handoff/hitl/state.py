@@ -314,7 +314,7 @@ class RequestState(_FrozenModel):
     :param reassignments: Reassignments, which apply only to this task's requests.
     :param held: The digest of the result pending approval, if that is stored elsewhere.
     :param result: That result, for display. Requests from before 0.3 have only their body.
-    :param masked_form: The initial form values in which the first process has masked a secret, as JSON.
+    :param masked_form: The initial or revised form values in which the task has masked a secret, as JSON.
     :param result_round: The round in which that result was stored. Before 0.3, no revision replaced it.
     :param ti_id: The task instance ID, which changes with each attempt.
     :param row_people: The assignees in Airflow's HITL row, which Airflow's endpoint uses for authorization.
