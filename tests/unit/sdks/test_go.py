@@ -58,7 +58,12 @@ def test_programs_for_version_0_1_compile(tmp_path):
 
 
 #: A digest of the exported declarations of each version. After a change, raise ``Version`` and add a line.
-API_DIGESTS = {"0.3.0": "8fe3579b45c3f427", "0.4.0": "4b6b364cbbc0ed32", "0.4.1": "4b6b364cbbc0ed32"}
+API_DIGESTS = {
+    "0.3.0": "8fe3579b45c3f427",
+    "0.4.0": "4b6b364cbbc0ed32",
+    "0.4.1": "4b6b364cbbc0ed32",
+    "0.4.2": "4b6b364cbbc0ed32",
+}
 
 
 def test_version_changes_with_the_api():
