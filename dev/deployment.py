@@ -14,14 +14,15 @@ import json
 import secrets
 from collections.abc import Iterator
 from datetime import datetime, timedelta, timezone
+from types import SimpleNamespace
 from unittest import mock
 
 import pytest
 import time_machine
 from airflow import settings
 from airflow.api_fastapi.auth.managers.simple.user import SimpleAuthManagerUser
+from airflow.jobs.scheduler_job_runner import SchedulerJobRunner
 from airflow.models import DagModel, DagRun, Log, TaskInstance, Variable
-from airflow.models.dag_version import DagVersion
 from airflow.models.dagbag import DBDagBag
 from airflow.models.hitl import HITLDetail
 from airflow.models.trigger import handle_event_submit
@@ -31,7 +32,6 @@ from airflow.sdk.api.datamodels import _generated as sdk_models
 from airflow.sdk.execution_time.supervisor import InProcessTestSupervisor, run_task_in_process
 from airflow.triggers.base import TriggerEvent
 from airflow.utils.session import create_session
-from airflow.utils.state import State
 from sqlalchemy import delete, select
 from starlette.testclient import TestClient
 
@@ -285,14 +285,9 @@ class Deployment:
 
     def _schedule_run(self, run, session):
         run.state, run.dag = "running", self._dag_bag.get_dag_for_run(run, session=session)
-        version = DagVersion.get_latest_version(run.dag_id, session=session).id
-        instances = run.get_task_instances(session=session)
-        outdated = [ti for ti in instances if ti.state not in State.finished and ti.dag_version_id != version]
-        for ti in outdated:
-            ti.dag_version_id = version
-        if outdated:
-            run.verify_integrity(dag_version_id=version, session=session)
-        for ti in instances:
+        scheduler = SimpleNamespace(scheduler_dag_bag=self._dag_bag, log=run.log)
+        SchedulerJobRunner._verify_integrity_if_dag_changed(scheduler, run, session)
+        for ti in run.get_task_instances(session=session):
             if ti.state in SUSPENDED and (event := self._event(ti, session)):
                 handle_event_submit(TriggerEvent(event), task_instance=ti, session=session)
         session.commit()
