@@ -110,6 +110,14 @@ def store_draft(browser: Browser, folder_name: str) -> None:
     browser.run(script, draft)
 
 
+def read_recorded_link(name: str, dag_id: str) -> str:
+    """Return a Dag's XCom ``link`` from a fixture of Airflow 3.4, because a clear removes it."""
+    tables = json.loads((FIXTURES / f"{name}.json").read_text())["tables"]
+    ti_ids = {row["id"] for row in tables["task_instance"] if row["dag_id"] == dag_id}
+    (row,) = (row for row in tables["xcom_v2"] if row["key"] == "link" and row["task_instance_id"] in ti_ids)
+    return json.loads(row["value"])
+
+
 def answer_by_link(stack: Stack, link: str, option: str) -> httpx.Response:
     """Open a recorded signed link on the given Airflow and submit its form."""
     url, token = f"{stack.url}/handoff/link", link.partition("token=")[2]

@@ -3,48 +3,62 @@
 from __future__ import annotations
 
 import pytest
+from cryptography.fernet import Fernet
+from dev.receivers import build_smtp_environment, run_mail_server
 
 from tests.system.browser import Browser
 from tests.system.pages import log_in
-from tests.system.restored import answer_by_link, database, store_draft, unpause
+from tests.system.restored import FIXTURES, answer_by_link, database, read_recorded_link, store_draft, unpause
 from tests.system.table_steps import arrive
+from tests.tiers import mark_full
 from tests.upgrade_fixtures.v0_3_0.record import approve
 from tests.upgrade_fixtures.v0_5_0.record import TABLE_PAGE
-from tests.upgrade_fixtures.v0_7_0.record import (
-    build_stack,
-    decide_invoice,
-    is_reminder_shown,
-    wait_for_question,
-)
+from tests.upgrade_fixtures.v0_7_0.record import decide_invoice, is_reminder_shown, wait_for_question
+from tests.upgrade_fixtures.v0_8_0.record import PASSWORD, answer_question, build_stack
 
 pytestmark = pytest.mark.journey
 
-EARLIER_RELEASES = [pytest.param(release, marks=pytest.mark.full) for release in ("0.6.0", "0.5.0")]
 #: What Ada decides about the invoices of each conversation.
 DECISIONS = {"A": "Approve", "B": "Reject", "C": "Approve"}
 
 
-@pytest.fixture(scope="module", params=["0.7.0", *EARLIER_RELEASES])
+@pytest.fixture(scope="module", params=["0.8.0", *mark_full("0.7.0", "0.6.0", "0.5.0")])
 def release(request):
     """The version that recorded the requests. CI has the latest one."""
     return request.param
 
 
 @pytest.fixture(scope="module")
-def upgraded(release, tmp_path_factory):
+def mail_server(release):
+    """A port, and the emails that arrive there after the upgrade from this release."""
+    with run_mail_server() as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def upgraded(release, mail_server, tmp_path_factory):
     """Airflow with the current code on the recorded database. Only the Dag ``results`` is unpaused."""
     folder = tmp_path_factory.mktemp("upgrade")
-    with database(release, folder) as url, build_stack(folder, url) as stack:
+    bundles = FIXTURES / ("v0_8_0" if release == "0.8.0" else "v0_7_0") / "bundles"
+    env = build_smtp_environment(mail_server[0]) | {
+        "AIRFLOW__CORE__FERNET_KEY": Fernet.generate_key().decode()
+    }
+    with database(release, folder) as url, build_stack(folder, url, bundles, **env) as stack:
         stack.wait_dag("results")
         unpause(stack, "results")
         yield stack
 
 
-def resume_run(stack, dag_id):
-    """Unpause a Dag, or skip the test if the release has recorded no run of it."""
+def require_run(stack, dag_id):
+    """Skip the test if the release has recorded no run of a Dag."""
     stack.wait_dag(dag_id)
     if not stack.get(f"dags/{dag_id}/dagRuns")["dag_runs"]:
         pytest.skip(f"This fixture has no run of {dag_id}.")
+
+
+def resume_run(stack, dag_id):
+    """Unpause a Dag with a recorded run."""
+    require_run(stack, dag_id)
     unpause(stack, dag_id)
 
 
@@ -164,3 +178,83 @@ def test_timeline_keeps_a_reminder(upgraded):
     upgraded.answer("reminder", "open", "reminded", "Approve", user="ada").raise_for_status()
     assert upgraded.wait_run("reminder", "open") == "success"
     assert is_reminder_shown(upgraded)
+
+
+@pytest.fixture(params=["resumed", *mark_full("retried", "cleared")])
+def continued(upgraded, request):
+    """The ID of a Dag whose tasks resume, fail once as they resume, or are all cleared before that."""
+    dag_id = request.param
+    require_run(upgraded, dag_id)
+    if dag_id == "cleared" and upgraded.get(f"dags/{dag_id}")["is_paused"]:
+        upgraded.clear(dag_id, "open", list(upgraded.states(dag_id, "open")))
+    unpause(upgraded, dag_id)
+    return dag_id
+
+
+def wait_for_result(stack, dag_id, task_id):
+    """Return the result of a task, which takes a second attempt unless it has just resumed."""
+    instances = stack.wait_tasks(dag_id, "open", {task_id: "success"}, timeout=300)
+    assert instances[task_id]["try_number"] == (1 if dag_id == "resumed" else 2)
+    return stack.xcom(dag_id, "open", task_id)
+
+
+def test_undelivered_email_arrives_once(upgraded, continued, mail_server):
+    """The mail server was down when the request opened."""
+
+    def list_recipients():
+        return sorted(mail["To"] for mail in mail_server[1] if f"({continued})" in mail["Subject"])
+
+    upgraded.until("both emails", lambda: len(list_recipients()) >= 2, timeout=300)
+    answer_question(upgraded, continued, "mailed", "Approve")
+    assert wait_for_result(upgraded, continued, "mailed")["chosen_options"] == ["Approve"]
+    assert list_recipients() == ["ada@example.org", "grace@example.org"]
+
+
+def test_link_works_until_its_task_is_cleared(upgraded, continued, release):
+    """Ada rejects with the link, or else approves after a login."""
+    link = read_recorded_link(release, continued)
+    wait_for_question(upgraded, continued, "linked")
+    is_saved = answer_by_link(upgraded, link, "Reject").is_success
+    assert is_saved == (continued != "cleared")
+    if not is_saved:
+        answer_question(upgraded, continued, "linked", "Approve")
+    assert wait_for_result(upgraded, continued, "linked")["chosen_options"] == [
+        "Reject" if is_saved else "Approve"
+    ]
+
+
+def test_equal_questions_keep_their_own_answers(upgraded, continued):
+    """Ada had approved the first of two questions about A. A clear discards that."""
+    if continued == "cleared":
+        decide_invoice(upgraded, continued, "A", "Approve")
+    decide_invoice(upgraded, continued, "A", "Reject")
+    decide_invoice(upgraded, continued, "B", "Approve")
+    assert wait_for_result(upgraded, continued, "settle") == ["Approve", "Reject", "Approve"]
+
+
+def test_typed_password_is_released_unless_its_task_is_cleared(upgraded, continued):
+    """Ada had typed it with the first of two votes, which the audit log has unmasked."""
+    if continued == "cleared":
+        answer_question(upgraded, continued, "account", "Approve")
+    answer_question(upgraded, continued, "account", "Approve", user="grace")
+    expected = "proposed-example" if continued == "cleared" else PASSWORD
+    assert wait_for_result(upgraded, continued, "account") == {"login": "reports", "password": expected}
+
+
+def test_program_reads_the_files_of_its_recorded_bundle(upgraded, continued):
+    """Its retry recovers no answer."""
+    if continued == "retried":
+        answer_question(upgraded, continued, "program", "USD")
+    answer_question(upgraded, continued, "program", "CHF")
+    assert float(wait_for_result(upgraded, continued, "program")) == 0.94
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("continued", ["cleared"], indirect=True)
+def test_cleared_request_names_the_earlier_rejection(upgraded, continued):
+    """It also stops ``approve_if``, which has become true."""
+    wait_for_question(upgraded, continued, "rejected")
+    page = upgraded.client("grace").get(f"/handoff/answer?dag_id={continued}&run_id=open&task_id=rejected")
+    assert "ada rejected it" in page.text
+    answer_question(upgraded, continued, "rejected", "Approve", user="grace")
+    assert wait_for_result(upgraded, continued, "rejected")["chosen_options"] == ["Approve"]

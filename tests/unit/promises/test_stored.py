@@ -98,9 +98,10 @@ def test_states_of_waiting_tasks(rows: Rows) -> None:
         assert not list(lost(stored, state.to_kwargs()["handoff"], task_id))
 
 
-def test_states_of_0_7_0() -> None:
-    """They add the task's rules, the times of reminders and version 2 of a conversation."""
-    rows = json.loads((FIXTURES / "0.7.0.json").read_text())["tables"]["task_instance"]
+@pytest.mark.parametrize("release", ["0.7.0", "0.8.0"])
+def test_states_since_0_7_0(release: str) -> None:
+    """They add the task's rules, the times of reminders, sums and failed deliveries."""
+    rows = json.loads((FIXTURES / f"{release}.json").read_text())["tables"]["task_instance"]
     found = {(row["dag_id"], row["task_id"]): plain(row.get("next_kwargs")) or {} for row in rows}
     states = {key: kwargs["handoff"] for key, kwargs in found.items() if "handoff" in kwargs}
     for stored in states.values():

@@ -22,14 +22,6 @@ from airflow_handoff.sdk_path import python_sdk_path
 
 HERE = Path(__file__).parent
 BUNDLES = HERE / "bundles"
-COORDINATOR = {
-    "classpath": "airflow_handoff.coordinators.PythonCoordinator",
-    "kwargs": {"bundles_root": str(BUNDLES)},
-}
-SETTINGS = {
-    "AIRFLOW__SDK__COORDINATORS": json.dumps({"python": COORDINATOR}),
-    "AIRFLOW__SDK__QUEUE_TO_COORDINATOR": json.dumps({"python": "python"}),
-}
 #: What Ada sends to each task of the Dag ``retries`` before it crashes.
 LAST_ANSWERS = {
     "rejected": ("Reject", {}),
@@ -40,20 +32,27 @@ LAST_ANSWERS = {
 }
 
 
-def build_stack(folder: Path, database: str, **env: str) -> Stack:
+def build_stack(folder: Path, database: str, bundles: Path = BUNDLES, **env: str) -> Stack:
     """Return an Airflow with the recorded bundles, and a copy of the Dags since 0.5.0 in *folder*."""
-    stack = previous.build_stack(folder, database, **SETTINGS, **env)
+    coordinator = {
+        "classpath": "airflow_handoff.coordinators.PythonCoordinator",
+        "kwargs": {"bundles_root": str(bundles)},
+    }
+    env["AIRFLOW__SDK__COORDINATORS"] = json.dumps({"python": coordinator})
+    env["AIRFLOW__SDK__QUEUE_TO_COORDINATOR"] = json.dumps({"python": "python"})
+    stack = previous.build_stack(folder, database, **env)
     shutil.copy(HERE / "dags" / "interrupted.py", folder / "dags")
     return stack
 
 
-def build_bundles() -> None:
+def build_bundles(bundles: Path) -> None:
     """Pack the programs with the tools of this release."""
+    bundles.mkdir(exist_ok=True)
     programs = HERE / "programs"
     build = [sys.executable, "-B", "-m", "airflow_handoff.cli", "bundle", "build", programs / "built"]
-    run([*build, "-o", BUNDLES / "program"], HERE)
+    run([*build, "-o", bundles / "program"], HERE)
     pack = [sys.executable, "-B", "-m", "airflow_handoff_sdk.pack", programs / "archive"]
-    run([*pack, "-o", BUNDLES / "retries.pyz"], HERE, PYTHONPATH=str(python_sdk_path()))
+    run([*pack, "-o", bundles / "retries.pyz"], HERE, PYTHONPATH=str(python_sdk_path()))
 
 
 def wait_for_question(stack: Stack, dag_id: str, task_id: str, body: str = "") -> None:
@@ -100,19 +99,23 @@ def answer_and_crash(stack: Stack) -> None:
     stack.wait_tasks("retries", "open", dict.fromkeys(LAST_ANSWERS, "up_for_retry"))
 
 
+def prepare_requests(stack: Stack) -> dict:
+    """Bring every task into the state to record, pause all Dags, and return Grace's draft."""
+    stack.trigger("reminder", run_id="open")
+    answer_first_questions(stack)
+    results.cast_first_votes(stack)
+    stack.until("a reminder", lambda: is_reminder_shown(stack))
+    answer_and_crash(stack)
+    results.pause_until_reminder(stack)
+    return results.make_draft(stack)
+
+
 if __name__ == "__main__":
-    BUNDLES.mkdir(exist_ok=True)
-    build_bundles()
+    build_bundles(BUNDLES)
     with tempfile.TemporaryDirectory() as temporary:
         folder = Path(temporary)
         with build_stack(folder, f"sqlite:///{folder}/airflow.db?timeout=120", RECORDING="1") as stack:
-            stack.trigger("reminder", run_id="open")
-            answer_first_questions(stack)
-            results.cast_first_votes(stack)
-            stack.until("a reminder", lambda: is_reminder_shown(stack))
-            answer_and_crash(stack)
-            results.pause_until_reminder(stack)
-            draft = results.make_draft(stack)
+            draft = prepare_requests(stack)
         folders = (folder, stack.home, HERE, ROOT)
         text = dump(folder / "airflow.db", "43b7cc09", stack.url, folders, version("apache-airflow-core"))
     (HERE.parent / "0.7.0.json").write_text(text)
