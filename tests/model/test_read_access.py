@@ -13,16 +13,19 @@ from airflow.utils.session import create_session
 from dev.payments import Payments, add_step
 from fastapi.openapi.utils import get_openapi
 from sqlalchemy import func, select
+from tests.model.release import build_page_url, open_page
 from tests.model.roles import add_user
 from tests.unit.spreadsheets import read_sheets
 
 from airflow_handoff import workbook
-from airflow_handoff._store import audit_log
+from airflow_handoff._airflow import apiserver
+from airflow_handoff._store import audit_log, records
 from airflow_handoff.decorators import Question
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.operators.hitl import ApprovalOperator
 from airflow_handoff.server.api.rest import build_api_app
 from airflow_handoff.server.pages.app import build_pages_app
+from airflow_handoff.server.pages.request.stages import describe_earlier_stages
 from airflow_handoff.server.services.users.respondents import find_unauthorized_recipients
 
 PENDING, DECIDED, FILE = "Buy a zeppelin", "Sell the lighthouse", "The scanned offer"
@@ -161,6 +164,47 @@ def test_audit_permission_alone_reveals_no_request(airflow, url_values, request,
 def test_request_is_not_sent_to_a_user_who_may_not_read_it(url_values):
     users = map(Respondent.from_value, ("local_approver", "foreign_approver"))
     assert find_unauthorized_recipients(users, url_values["dag_id"]) == ["foreign_approver"]
+
+
+def test_message_names_earlier_requests_only_to_their_readers(airflow, url_values):
+    record = records.read_request(url_values["dag_id"], RUN_ID, "purchase", -1)
+    for name in ("local_approver", "foreign_approver"):
+        lines = describe_earlier_stages(record, Respondent(id=airflow.user_ids[name], name=name))
+        assert (DECIDED in str(lines)) == (name in APPROVERS)
+
+
+def test_export_needs_the_permission_to_read_requests(airflow, url_values):
+    add_user(airflow, "log_reader", "Auditor", without="HITL Detail")
+    response = airflow.call("log_reader", "GET", f"/handoff/history/export?dag={url_values['dag_id']}")
+    assert DECIDED not in read_content(response)
+
+
+@pytest.mark.parametrize("may_read_runs", [True, False])
+def test_pages_show_the_run_only_to_its_readers(airflow, monkeypatch, may_read_runs):
+    """FAB shows a request only to readers of its run, but other auth managers decide separately."""
+    may_access = apiserver.may_access
+
+    def may_access_entity(user, method, entity, dag_id):
+        return may_read_runs if entity == "RUN" else may_access(user, method, entity, dag_id)
+
+    monkeypatch.setattr(apiserver, "may_access", may_access_entity)
+    run = Payments(airflow, lambda: ApprovalOperator(task_id="ask", subject="Pay?"))
+    run_link = f'/dags/{run.dag_id}/runs/R"'
+    page = open_page(run, build_page_url(run, "ask"))
+    assert (run_link in page.response.text) == may_read_runs
+    confirmation = page.press("Approve")
+    assert "Answer saved" in confirmation.text
+    assert (run_link in confirmation.response.text) == may_read_runs
+
+
+@pytest.mark.usefixtures("url_values")
+def test_refused_mark_names_the_approval_only_to_users_who_may_edit_the_run(airflow):
+    run = Payments(
+        airflow, lambda: ApprovalOperator(task_id="takeover", subject="Buy?", assigned_users=["ada"])
+    )
+    for user in ("bob", "foreign_approver"):
+        response = run.call(user, "PATCH", run.path, state="success")
+        assert (response.status_code, "takeover" in response.text) == (403, user == "bob")
 
 
 def test_refused_callback_names_the_dag_only_to_its_readers(airflow, url_values):
