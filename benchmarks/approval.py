@@ -1,4 +1,4 @@
-"""Compare the CPU time of a whole plain approval, and of parsing its Dag file, with the standard operator."""
+"""Compare the CPU time of plain approvals, and of parsing their Dag file, with the standard operator."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from functools import partial
 from pathlib import Path
 
 import psutil
@@ -67,29 +68,31 @@ def run_approval(stack: Stack, database: sqlalchemy.Engine, dag_id: str) -> dict
     """Trigger, approve and finish one run, and return its CPU seconds."""
     query = sqlalchemy.text("select task_id, state from task_instance where dag_id = :dag and run_id = :run")
 
-    def has_state(task_id: str, state: str) -> bool:
+    def read_states(prefix: str) -> dict[str, str]:
         with database.connect() as connection:  # Polling the API server would add to its time.
-            return (task_id, state) in connection.execute(query, {"dag": dag_id, "run": run_id}).all()
+            rows = connection.execute(query, {"dag": dag_id, "run": run_id}).all()
+        return {task_id: state for task_id, state in rows if task_id.startswith(prefix)}
 
     before = read_used_seconds(stack)
     run_id = stack.trigger(dag_id)
-    stack.until("the request", lambda: has_state("review", stack.suspended_state))
+    stack.until("the requests", lambda: set(read_states("review").values()) == {stack.suspended_state})
     time.sleep(1.5)  # No user answers before the scheduler has seen the task's process exit.
-    stack.answer(dag_id, run_id, "review", "Approve", user="alice").raise_for_status()
-    stack.until("the payment", lambda: has_state("pay", "success"))
+    for task_id in read_states("review"):
+        stack.answer(dag_id, run_id, task_id, "Approve", user="alice").raise_for_status()
+    stack.until("the payments", lambda: set(read_states("pay").values()) == {"success"})
     time.sleep(0.5)  # The task's process exits after it has reported its state.
     return {name: seconds - before[name] for name, seconds in read_used_seconds(stack).items()}
 
 
-def measure_runs(rounds: int) -> dict[str, dict[str, float]]:
+def measure_runs(dag_suffix: str, rounds: int) -> dict[str, dict[str, float]]:
     """Return the median CPU seconds of a run with each provider, on a real Airflow."""
     samples: dict[str, list[dict[str, float]]] = {provider: [] for provider in PROVIDERS}
     with Stack(NEWEST, DAGS, database="postgresql", env={"AIRFLOW__CORE__PARALLELISM": "2"}) as stack:
         database = sqlalchemy.create_engine(stack.env["AIRFLOW__DATABASE__SQL_ALCHEMY_CONN"])
         for provider in PROVIDERS:  # Warm up the API server and both workers.
-            run_approval(stack, database, f"{provider}_approval")
+            run_approval(stack, database, f"{provider}_{dag_suffix}")
         for provider in PROVIDERS * rounds:
-            seconds = run_approval(stack, database, f"{provider}_approval")
+            seconds = run_approval(stack, database, f"{provider}_{dag_suffix}")
             samples[provider].append(seconds | {"total": sum(seconds.values())})
             print(f"{provider}: {seconds['workers']:.2f} + {seconds['api_server']:.2f} s", flush=True)
     return {
@@ -100,13 +103,18 @@ def measure_runs(rounds: int) -> dict[str, dict[str, float]]:
 
 def main() -> None:
     """Run the benchmark and save its results."""
+    parts = {
+        "parsing": measure_parsing,
+        "runs": partial(measure_runs, "approval"),
+        "runs_of_eight": partial(measure_runs, "approvals"),
+    }
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--only", choices=("parsing", "runs"), help="measure only this part")
+    parser.add_argument("--only", choices=parts, help="measure only this part")
     parser.add_argument("--rounds", type=int, default=8, help="samples for each provider (default: 8)")
     options = parser.parse_args()
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     results = common.load_results("approval", {}) | {"airflow": NEWEST, "machine": common.describe_machine()}
-    for name, measure in (("parsing", measure_parsing), ("runs", measure_runs)):
+    for name, measure in parts.items():
         if options.only in (None, name):
             results[name] = measure(options.rounds)
             print(f"{name}: {results[name]}", flush=True)
