@@ -19,10 +19,11 @@ from tests.collector import Collector, Span
 from tests.system.keys import LINK_KEY
 
 MARKER = "MARKER"
-#: Where Airflow's audit log keeps what a person has answered, see docs/operations/observability.md.
+#: Where Airflow's audit log keeps what a user or a timeout has chosen, see docs/operations/observability.md.
 DOCUMENTED = {
-    "handoff_answer": {"changed", "changes", "chosen_options", "params_input", "comment", "votes"},
-    "update_hitl_detail": {"chosen_options", "params_input"},
+    ("late", "handoff_outcome"): {"chosen_options"},
+    ("gate", "handoff_answer"): {"changed", "changes", "chosen_options", "params_input", "comment", "votes"},
+    ("gate", "update_hitl_detail"): {"chosen_options", "params_input"},
 }
 
 
@@ -145,5 +146,5 @@ def check_nothing_is_disclosed(run: Any, collector: Collector) -> None:
         snapshot = json.dumps(reported.pop("question", None))
         for sent in ("name", "early", "payload", "reason", "message"):
             assert f"{MARKER} {sent}" not in snapshot, line
-        allowed = DOCUMENTED.get(line["event"], set()) if line["task_id"] == "gate" else set()
+        allowed = DOCUMENTED.get((line["task_id"], line["event"]), set())
         assert MARKER not in json.dumps({key: reported[key] for key in reported if key not in allowed}), line
