@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from datetime import timedelta
 from functools import partial
+from types import SimpleNamespace
 
 import pytest
 from airflow.sdk import DAG, task
+from cryptography.fernet import Fernet
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL
 
-from airflow_handoff._store import attempts, records
+from airflow_handoff._store import attempts, audit_log, records
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT as HAS_STATE_STORE
 from airflow_handoff.decorators import ask, once
 from airflow_handoff.exceptions import InvalidQuestion
@@ -118,6 +120,20 @@ def test_retry_uses_the_state_store_or_fails(airflow, request, problem):
     assert run.advance(kill_after=1)
     assert len(charges) == 1
     assert (run.state() != "failed") == HAS_STATE_STORE
+
+
+@pytest.mark.compat
+@pytest.mark.parametrize("had_key", [False, True])
+def test_retry_after_a_fernet_key_is_set_or_replaced(airflow, monkeypatch, had_key):
+    """Before Airflow 3.3, the audit log has the result, which is plain text without a key."""
+    earlier_fernet = Fernet(Fernet.generate_key()) if had_key else SimpleNamespace(encrypt=bytes)
+    with monkeypatch.context() as patch:
+        patch.setattr(audit_log, "get_fernet", lambda: earlier_fernet)
+        run, charges = charging_run(airflow)
+    run.answer("ada")
+    assert run.advance(kill_after=1)
+    assert len(charges) == 1
+    assert run.state() == ("failed" if had_key and not HAS_STATE_STORE else "success")
 
 
 class Unprintable:

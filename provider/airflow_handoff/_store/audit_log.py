@@ -161,14 +161,14 @@ def encrypt_value(value: Any) -> str:
 
 
 def decrypt_value(text: str) -> Any:
-    """Reverse :func:`encrypt_value`.
+    """Reverse :func:`encrypt_value`, also for plain text from before Airflow had a key.
 
-    :raises ValueError: If the key has changed.
+    :raises ValueError: If the key was replaced or removed.
     """
     try:
         return json.loads(get_fernet().decrypt(text.encode()))
     except InvalidToken:
-        raise ValueError("The value was encrypted with another Fernet key.") from None
+        return json.loads(text)  # A token of another key is not valid JSON.
 
 
 def read_audited_dags(events: Sequence[str]) -> set[str]:
