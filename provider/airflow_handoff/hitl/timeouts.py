@@ -9,6 +9,7 @@ from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.state import RequestState
 
 TimeoutObstacle = Literal["objection", "unannounced"]
+_VERSION_1_REASONS_WITHOUT_ERROR = {"no assignee has an address", "no person who may answer has an address"}
 
 
 class TimeoutAction(NamedTuple):
@@ -67,16 +68,27 @@ def find_timeout_obstacle(state: RequestState, *, has_objection: bool) -> Timeou
 
 def would_approve_unannounced(state: RequestState) -> bool:
     """Return whether the timeout must fail instead of approving, because errors kept everyone uninformed."""
-    has_raised = state.undelivered is not None and bool(state.undelivered.failed_notifiers)
     has_response = state.votes or state.earlier or state.refused
-    return has_raised and not (state.notified or has_response) and find_timeout_action(state).approves
+    if state.notified or has_response:
+        return False
+    return _has_notifier_raised(state) and find_timeout_action(state).approves
+
+
+def _has_notifier_raised(state: RequestState) -> bool:
+    undelivered = state.undelivered
+    if undelivered is None:
+        return False
+    if undelivered.version > 1:
+        return bool(undelivered.failed_notifiers)
+    # Version 1 names no notifier, and its request does not say whether an earlier try has reached anyone.
+    return state.try_number == 1 and not _VERSION_1_REASONS_WITHOUT_ERROR.issuperset(undelivered.reasons)
 
 
 def explain_unannounced_timeout(state: RequestState) -> str:
     """Return why the timeout has not approved an unannounced request, or else an empty string."""
     if state.undelivered is None or not would_approve_unannounced(state):
         return ""
-    notifiers = ", ".join(state.undelivered.failed_notifiers)
+    notifiers = ", ".join(state.undelivered.failed_notifiers) or "A notifier"
     return (
         f"The request was not approved automatically, because no user could be notified. {notifiers} failed: "
         f"{'; '.join(state.undelivered.reasons)}. Fix the notifier and clear the task to ask again."

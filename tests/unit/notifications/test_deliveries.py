@@ -190,6 +190,28 @@ def test_an_unannounced_request_does_not_approve_itself(approval, action, is_rem
     assert "Courier failed: ada (ConnectionError)" in str(approval.outcome.error)
 
 
+@pytest.mark.parametrize(
+    ("reason", "again_at", "try_number", "state"),
+    [
+        ("ada (ConnectionError)", "2026-03-01T12:06:00Z", 1, "failed"),
+        ("ada (channel_not_found)", None, 1, "failed"),
+        ("ada (ConnectionError)", None, 2, "success"),
+        ("no assignee has an address", None, 1, "success"),
+        ("no person who may answer has an address", None, 1, "success"),
+    ],
+)
+def test_an_unannounced_request_of_0_8_0_does_not_approve_itself(
+    approval, reason, again_at, try_number, state
+):
+    """Its task first resumes at the deadline. Whom an earlier try has notified is unknown."""
+    approval.driver.try_number = try_number
+    approval.start(notifiers=Courier(down_until(FOREVER)), response_timeout=MINUTE, **AUTO_APPROVE)
+    approval.clock.shift(MINUTE)
+    approval.resume(TIMEOUT, untold={"reasons": [reason], "nobody": True, "again_at": again_at}, told={})
+    assert approval.outcome.state == state
+    assert (f"A notifier failed: {reason}" in str(approval.outcome.error)) == (state == "failed")
+
+
 @pytest.mark.parametrize("cause", ["custom notifier", "reminder", "vote", "retry", "no address", "rejects"])
 def test_other_timeouts_apply_although_the_question_was_not_delivered(approval, cause):
     broken = Courier(down_until(FOREVER))
