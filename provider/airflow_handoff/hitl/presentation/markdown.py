@@ -57,7 +57,7 @@ def _get_parser(*, for_html: bool = False, on_page: bool = False) -> MarkdownIt:
         if not hasattr(parser.linkify, "pretest"):
             # linkify-it-py 3 has removed this shortcut, and the patterns that the inline rule reads. The core
             # rule finds the same URLs, unless they contain Markdown syntax.
-            parser.linkify.pretest = lambda _text: True
+            parser.linkify.pretest = lambda _text: True  # type: ignore[attr-defined]
             parser.inline.ruler.disable("linkify")
         parser.linkify.set({"fuzzy_link": False, "fuzzy_email": False})
         for scheme in ("//", "ftp:", "mailto:"):
