@@ -7,6 +7,7 @@ marker, because a killed parent, a daemonized child or a cleared environment def
 from __future__ import annotations
 
 import ctypes
+import itertools
 import os
 import random
 import signal
@@ -23,12 +24,14 @@ import psutil
 MARK = "HANDOFF_STACK_ID"
 #: Below the ports that Linux and macOS give to outgoing connections, and below Kubernetes' node ports.
 SERVER_PORTS = range(20_000, 30_000)
+#: A port stays free until its server starts, so it must not be offered twice in a row. The order is unseeded.
+_PORT_CYCLE = itertools.cycle(random.SystemRandom().sample(SERVER_PORTS, len(SERVER_PORTS)))
 _PR_SET_PDEATHSIG = 1
 
 
 def find_free_port() -> int:
     """Return an unused loopback TCP port that no outgoing connection can take before a server binds it."""
-    for port in random.SystemRandom().sample(SERVER_PORTS, 100):  # Tests seed the default generator.
+    for port in itertools.islice(_PORT_CYCLE, 100):
         with socket.socket() as probe, suppress(OSError):
             probe.bind(("127.0.0.1", port))
             return port
