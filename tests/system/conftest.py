@@ -171,8 +171,11 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     def place(item: pytest.Item) -> tuple[Any, ...]:
         shared = item.get_closest_marker("shared") is not None
         version = (version_of(item) or "") if shared else ""
+        parameters = item.callspec.params if hasattr(item, "callspec") else {}
+        # An upgrade test has one deployment for each earlier release.
+        deployment = (item.path.name, version_of(item) or "", parameters.get("release", ""))
         # Tests in a module consume its requests in source order.
-        turn = () if shared else (item.path.name, version_of(item) or "", item.location[1])
+        turn = () if shared else (deployment, item.location[1])
         return shared, version, not takes_part(item), item.get_closest_marker("alone") is not None, turn
 
     items.sort(key=place)
