@@ -12,6 +12,7 @@ STANDARD = "standard"
 #: The beginning of each row that the manual shows.
 HEADLINES = (
     "A plain approval and the next task",
+    "Eight such pairs in one run",
     "Parsing a Dag file with one approval",
     "Answer to downstream start, new request | 3.4",
     "Answer to completion, 200 tasks | 3.1",
@@ -58,6 +59,9 @@ def render_approval_rows(results: Any) -> Iterator[str]:
     name = "A plain approval and the next task: CPU time"
     peer = (STANDARD, runs["standard"]["total"])
     yield render_row(name, airflow, "s", runs["handoff"]["total"], peer, "<= 1.3")
+    eight = results["runs_of_eight"]
+    name = "Eight such pairs in one run: CPU time"
+    yield render_row(name, airflow, "s", eight["handoff"]["total"], (STANDARD, eight["standard"]["total"]))
     parsing = results["parsing"]
     name = "Parsing a Dag file with one approval: CPU time"
     yield render_row(name, airflow, "ms", parsing["handoff"], (STANDARD, parsing["standard"]))
