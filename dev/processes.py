@@ -24,7 +24,8 @@ import psutil
 MARK = "HANDOFF_STACK_ID"
 #: Below the ports that Linux and macOS give to outgoing connections, and below Kubernetes' node ports.
 SERVER_PORTS = range(20_000, 30_000)
-#: A port stays free until its server starts, so it must not be offered twice in a row. The order is unseeded.
+#: A port stays free until its server starts, so ports are offered in turn. Tests seed the default
+#: generator, which would give parallel processes the same order.
 _PORT_CYCLE = itertools.cycle(random.SystemRandom().sample(SERVER_PORTS, len(SERVER_PORTS)))
 _PR_SET_PDEATHSIG = 1
 
