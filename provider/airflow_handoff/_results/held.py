@@ -262,7 +262,9 @@ class HeldResult:
         )
         retained = {"notice": previous_result.notice, "stored_digest": previous_result.stored_digest}
         shown_result = display.restore_field_order(shown_result, previous_result).model_copy(update=retained)
-        if shown_masks and shown_result.value != proposed_value:
+        # Masks are derived from the proposal. Without it, asterisks that an approver typed would count too.
+        has_asterisks = shown_masks is not None or masking.is_masked(shown_result.value)
+        if has_asterisks and shown_result.value != proposed_value:
             shown_result = shown_result.model_copy(update={"proposed_value": proposed_value})
         return state.model_copy(update={"result": shown_result})
 

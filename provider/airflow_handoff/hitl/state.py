@@ -275,7 +275,7 @@ class ShownResult(_FrozenModel):
     :param stored_digest: The digest of the proposed result without its computed fields, which may depend on
         the day. Before 0.4, requests have none, and their result was not compared with its XCom.
     :param attached: The fields that are in an attachment, because they are too large for *value*.
-    :param proposed_value: *value* before any correction, if it had masks and has changed since.
+    :param proposed_value: *value* before any correction, if it has changed since, and either has asterisks.
     """
 
     value: str | None = None

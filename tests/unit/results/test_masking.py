@@ -126,3 +126,17 @@ def test_a_correctable_field_with_the_password_format_is_masked_in_the_result(dr
     approval = Approval(driver, Card(pin="1234"), Card, edit=True)
     assert (approval.shown, approval.state.question.form["pin"].value) == ({"pin": "***"}, "1234")
     assert (approval.approve(pin="5678").recorded, approval.released.pin) == ({"pin": "***"}, "5678")
+
+
+@pytest.mark.parametrize("is_text", [False, True])
+@pytest.mark.parametrize("edits", [["****-2222"], ["3333-2222", "***", "**** ****"]])
+def test_typed_asterisks_are_text(driver, is_text, edits):
+    """They do not turn the value that they replace into a secret."""
+    name = "value" if is_text else "card"
+    result = "1111-2222" if is_text else {"card": "1111-2222"}
+    approval = Approval(driver, result, edit=True, required_approvals=2)
+    for number, text in enumerate([*edits, "1111-2222"]):
+        state = approval.approve(f"user{number}", **{name: text}).state
+        mask_values = build_form_masker(redact_on_server, state.question.form, state)
+        assert (approval.shown, mask_values({name: "1111-2222"})) == ({name: text}, {name: "1111-2222"})
+    assert (approval.approve("last").recorded, approval.released) == ({name: "1111-2222"}, result)
