@@ -6,7 +6,9 @@ import re
 from datetime import timedelta
 
 import pytest
+from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import DAG, task
+from dev.payments import Payments
 from tests.model.history_pages import read_list_rows, strip_markup
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL, QUORUM, RESULT_QUORUM, TIMEOUT
@@ -197,3 +199,11 @@ def test_status_agrees_with_the_outcome(airflow, arguments, status):
     airflow.clock.shift(2 * TIMEOUT)
     run.advance()
     assert status in re.search(r'class="status \w+">([^<]*)', page(run))[1]
+
+
+def test_an_answer_to_a_standard_operator_is_listed_once(airflow):
+    run = Payments(airflow, lambda: standard.ApprovalOperator(task_id="ask", subject="Pay"))
+    path = f"/handoff/v1/dags/{run.dag_id}/runs/R/answer/ask"
+    assert airflow.call("ada", "POST", path, json={"options": ["Approve"]}).is_success
+    airflow.advance(run.dag_id)
+    assert [len(events(page(run, user))) for user in ("ada", "bob", "admin")] == [1, 1, 1]

@@ -78,6 +78,8 @@ class TimelineEntry:
     #: The times of the earlier reminders that it also stands for.
     earlier_times: Sequence[datetime] = ()
     is_run_start: bool = False
+    #: The account of an answer in the HITL row, in which Airflow stores a display name.
+    user_id: str | None = None
 
     @property
     def kind(self) -> str:
@@ -94,8 +96,9 @@ class TimelineEntry:
         """Return whether *log_entry* can be the audit log's record of this answer."""
         answer = log_entry.details
         # A request may refer to the user by email address, but the audit log has the username.
-        names = (log_entry.owner, reading.get_respondent(log_entry).name)
-        if self.user not in names or self.options is None or list(self.options) != answer.chosen_options:
+        respondent = reading.get_respondent(log_entry)
+        is_same_user = self.user in (log_entry.owner, respondent.name) or self.user_id == respondent.id
+        if not is_same_user or self.options is None or list(self.options) != answer.chosen_options:
             return False
         if self.at and answer.responded_at:
             return abs(answer.responded_at - self.at) < _CLOCK_SLACK
@@ -426,6 +429,7 @@ def _list_visible_answers(request: StoredRequest, describe_changes: ChangeDescri
                 comment,
                 changes,
                 options=row.chosen_options,
+                user_id=(row.responded_by or {}).get("id"),
             )
         )
     return entries
