@@ -68,6 +68,11 @@ def _encode_model(model: BaseModel) -> Any:
     intended_model = _try_validate(cls, input_data)
     if intended_model is None or _try_validate(cls, model.model_dump(mode="json")) == intended_model:
         return model
+    return encode_model_as(model, input_data)
+
+
+def encode_model_as(model: BaseModel, input_data: object) -> Any:
+    """Return what to push so that the task which reads it builds the model from *input_data*."""
     return envelopes.create_stand_in(model, input_data, _MODEL_VERSION)
 
 

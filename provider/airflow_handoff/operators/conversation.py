@@ -25,6 +25,7 @@ from airflow_handoff._request.once import compute_result, run_once
 from airflow_handoff._request.runner import RequestRunner
 from airflow_handoff._request.turns import Turns
 from airflow_handoff._results import modelform
+from airflow_handoff._results.form_models import FilledForm, prepare_returned_forms
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.errors import AirflowFailException
 from airflow_handoff.compat.taskflow import DecoratedOperator
@@ -140,6 +141,7 @@ class Conversation:
     used_once_names: set[str] = field(default_factory=set)
     reported_mistakes: set[str] = field(default_factory=set)
     calls: list[tuple[QuestionRecord, str]] = field(default_factory=list)
+    filled_forms: list[FilledForm] = field(default_factory=list)
     failure: Exception | None = None
     turns: Turns = field(default_factory=Turns)
 
@@ -177,13 +179,15 @@ class Conversation:
         form: Any = dict(answer.params_input)
         if self.model is not None:
             try:
-                form = modelform.validate_as(self.model, form)
+                filled_form = FilledForm(self.model, form)
             except ValueError as error:
                 if answer.respondent is None:  # The defaults applied on timeout are invalid.
                     raise HumanTimeout(self.operator.task_id, str(error)) from None
                 if not is_latest:
                     raise
                 self._ask_again(answer, str(error))
+            self.filled_forms.append(filled_form)
+            form = filled_form.model
         if is_latest:
             self.finish_latest_request()
         asked_answer = AskedAnswer(**{**dict(answer), "form": form})
@@ -528,7 +532,7 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
             _CURRENT.reset(token)
         conversation.finish_latest_request()
         conversation.check_replay_complete()
-        return value
+        return prepare_returned_forms(value, conversation.filled_forms)
 
     def build_question_state(self, runner: RequestRunner, question: Question) -> RequestState:
         """Build the request state for one question."""
@@ -546,4 +550,4 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
         conversation = _CURRENT.get()
         if reasons or conversation is None or conversation.model is None:
             return reasons
-        return arguments.collect_errors(modelform.validate_as, conversation.model, answer.params_input)
+        return arguments.collect_errors(FilledForm, conversation.model, answer.params_input)

@@ -19,6 +19,7 @@ from airflow_handoff._arguments import effective, enforcement, mapping
 from airflow_handoff._request import arguments, dagchecks
 from airflow_handoff._request.expansion import build_index_matcher
 from airflow_handoff._results import held, modelform
+from airflow_handoff._results.form_models import FilledForm
 from airflow_handoff._results.held import HeldResult, ResultChanged, StoredProposal
 from airflow_handoff._results.options import ResultOptions
 from airflow_handoff._schema import keys
@@ -233,7 +234,7 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
         reasons = super()._find_answer_errors(runner, state, answer)
         if reasons or self.form_model is None:
             return reasons
-        return arguments.collect_errors(modelform.validate_as, self.form_model, answer.params_input)
+        return arguments.collect_errors(FilledForm, self.form_model, answer.params_input)
 
     def _build_return_value(
         self, runner: RequestRunner, state: RequestState, answer: Answer, standard_result: dict[str, Any]
@@ -242,7 +243,7 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
             return standard_result
         return {
             **standard_result,
-            "params_input": modelform.validate_as(self.form_model, answer.params_input),
+            "params_input": FilledForm(self.form_model, answer.params_input).prepare_for_xcom(),
         }
 
 

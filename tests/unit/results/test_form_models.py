@@ -1,0 +1,99 @@
+"""The next task gets the model that the values of a form validate to."""
+
+from __future__ import annotations
+
+import time
+from datetime import date
+from decimal import Decimal
+from random import Random
+from typing import Annotated
+
+import pytest
+from airflow.providers.standard.operators.empty import EmptyOperator
+from airflow.sdk import DAG, task
+from dev.harness import build_event
+from pydantic import AfterValidator, BaseModel, Field, Json, PrivateAttr, SecretStr, create_model
+from pydantic_core import to_jsonable_python
+from tests.tiers import list_seeds
+from tests.unit.results.row_types import ModelType, published
+
+from airflow_handoff.compat import comms
+from airflow_handoff.decorators import ask
+from airflow_handoff.hitl.state import RequestState
+
+DECORATORS = ("hitl_entry", "hitl", "hitl_branch", "asking")
+
+
+class Credit(BaseModel):
+    """Airflow's own serializer replaces its value with the default."""
+
+    credit_limit: int = Field(5000, alias="creditLimit")
+
+
+def submit_form(driver, decorator, model, values):
+    """Answer a form, and return the model that the next task reads."""
+
+    def enter():
+        return {"params_input": ask("Enter", form=model).form} if decorator == "asking" else None
+
+    arguments = {} if decorator == "asking" else {"form": model, "options": ["OK"]}
+    with DAG("d"):
+        operator = getattr(task, decorator)(**arguments)(enter)().operator
+        operator >> EmptyOperator(task_id="OK")
+    outcome = driver.resume(operator, driver.start(operator), build_event("OK", **values))
+    assert outcome.state == "success", (
+        outcome.error or RequestState.from_kwargs(outcome.kwargs).refused[-1].reasons
+    )
+    result = driver.supervisor.xcom("enter", "return_value")
+    return result if decorator == "hitl_entry" else result["params_input"]
+
+
+@pytest.mark.parametrize("decorator", DECORATORS)
+@pytest.mark.parametrize(
+    ("field", "values", "expected"),
+    [
+        ((int, Field(5000, alias="creditLimit")), {"creditLimit": 200}, 200),
+        ((int, Field(5000, exclude=True)), {"x": 200}, 200),
+        ((SecretStr, ...), {"x": "hunter22"}, SecretStr("hunter22")),
+        ((SecretStr, SecretStr("preset")), {}, SecretStr("preset")),
+        ((Annotated[int, AfterValidator(lambda euros: euros * 100)], ...), {"x": 2}, 200),
+        ((list[Credit], ...), {"x": [{"creditLimit": 200}]}, [Credit(creditLimit=200)]),
+        ((Json[list[int]], ...), {"x": "[200]"}, [200]),
+        ((date, Field(strict=True)), {"x": "2027-01-15"}, date(2027, 1, 15)),
+    ],
+    ids=["alias", "excluded", "secret", "secret default", "validator", "nested", "json", "strict"],
+)
+def test_the_next_task_gets_what_was_typed(driver, decorator, field, values, expected):
+    """The dump of each of these models is read back differently, or not at all."""
+    model = published(create_model("Form", x=field))
+    assert submit_form(driver, decorator, model, values).x == expected
+
+
+@pytest.mark.parametrize("decorator", DECORATORS)
+@pytest.mark.parametrize("seed", list_seeds(ci=[0, 1, 2], full=40, matrix=200))
+def test_a_generated_model_arrives_intact(driver, decorator, seed):
+    """These are the models that test the results of approvals."""
+    choose = Random(seed)
+    row_type = ModelType(choose)
+    row = row_type.values(choose, "A")
+    values = {column.passed_as: to_jsonable_python(row[column.name]) for column in row_type.columns}
+    assert submit_form(driver, decorator, row_type.cls, values) == row_type.cls(**values)
+
+
+@pytest.mark.parametrize("decorator", ["hitl_entry", "asking"])
+def test_a_model_that_reads_the_clock_keeps_the_answer(driver, decorator):
+    """No two instances of it are equal."""
+    stamp = Annotated[int, AfterValidator(lambda _: time.monotonic_ns())]
+    model = published(create_model("Form", __base__=Credit, at=(stamp, 0)))
+    assert submit_form(driver, decorator, model, {"creditLimit": 200}).credit_limit == 200
+
+
+def test_a_model_that_airflow_can_pass_is_stored_as_its_dump(driver):
+    """Readers of the raw XCom see the names of the fields and the validated values."""
+
+    class Payment(Credit, populate_by_name=True):
+        amount: Annotated[Decimal, AfterValidator(abs)]
+        _client: object = PrivateAttr(default_factory=object)
+
+    model = submit_form(driver, "hitl_entry", published(Payment), {"creditLimit": 200, "amount": "-1.50"})
+    assert comms.serialize_xcom(model) in driver.supervisor.xcoms.values()
