@@ -210,7 +210,7 @@ $(BENCHMARKS): bench-%: $(VERSION_ENVS)
 
 bench-answers: $(VERSION_ENVS) ## Benchmark answers; see benchmarks/README.md for all bench-* targets
 	@failed=0; for part in resume settle "settle --executor CeleryExecutor --versions $(NEWEST)" \
-		standalone policy batch votes woken; do $(BIN)/python benchmarks/answers.py $$part || failed=1; done; exit $$failed
+		standalone policy batch votes crowd woken; do $(BIN)/python benchmarks/answers.py $$part || failed=1; done; exit $$failed
 
 bench-request-page: $(VERSION_ENVS) # CHECKOUT is another release, with its own .venv.
 	$(if $(CHECKOUT),,$(error Name the checkout to compare with: make bench-request-page CHECKOUT=PATH))

@@ -9,6 +9,7 @@
     python benchmarks/answers.py policy            # Answer to task completion, with and without a policy
     python benchmarks/answers.py batch             # Bulk answers to 28 and 100 requests in the inbox
     python benchmarks/answers.py votes             # Time until eight simultaneous votes are counted
+    python benchmarks/answers.py crowd             # The API server's CPU time for 40 simultaneous votes
     python benchmarks/answers.py woken             # An answer to a task that waits for a slot
 
 Exits with 1 if Handoff loses an answer, a task resumes twice, a component dies or a target is missed.
@@ -35,6 +36,7 @@ ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
 from benchmarks.common import load_results, save_results  # noqa: E402
+from benchmarks.crowd import measure_crowd  # noqa: E402
 from dev import woken  # noqa: E402
 from dev.stack import NEWEST, Stack  # noqa: E402
 from dev.standalone import Standalone  # noqa: E402
@@ -373,7 +375,7 @@ def main() -> int:
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument(
-        "part", choices=["resume", "settle", "standalone", "policy", "batch", "votes", "woken"]
+        "part", choices=["resume", "settle", "standalone", "policy", "batch", "votes", "crowd", "woken"]
     )
     parser.add_argument("--versions", nargs="+", default=None)
     parser.add_argument("--executor", default="LocalExecutor")
@@ -387,6 +389,8 @@ def main() -> int:
         results = [measure_batch(v, asked.count or 28) for v in asked.versions or [NEWEST]]
     elif asked.part == "votes":
         results = [measure_votes(v, asked.count or 5) for v in asked.versions or [NEWEST]]
+    elif asked.part == "crowd":
+        results = [measure_crowd(v, asked.count or 40) for v in asked.versions or [NEWEST]]
     elif asked.part == "woken":
         results = [measure_woken(v, asked.count or 15) for v in asked.versions or [NEWEST]]
     elif asked.part == "standalone":

@@ -99,6 +99,14 @@ def render_answers_rows(results: Any) -> Iterator[str]:
                 yield render_row(
                     "Answer to a task that waits for a slot", airflow, "s", result["median_s"], peer, "<= 2"
                 )
+            case "crowd":
+                baseline = result["baseline"]
+                name = f"{count} simultaneous votes: CPU time of the API server"
+                yield render_row(name, airflow, "s", handoff["cpu_s"], ("0.9.0", baseline["cpu_s"]), "<= 0.5")
+                name = f"{count} simultaneous votes until all are counted"
+                yield render_row(
+                    name, airflow, "s", handoff["seconds"], ("0.9.0", baseline["seconds"]), "<= 1"
+                )
             case "votes":
                 yield render_row(
                     "Eight simultaneous votes until all are counted", airflow, "s", result["median_s"]

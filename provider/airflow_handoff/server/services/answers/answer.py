@@ -59,8 +59,10 @@ log = logging.getLogger(__name__)
 RUNNING_WAIT_SECONDS = 15.0
 #: The longest wait on the endpoints of the Python client, which retries and has an HTTP timeout of 60 s.
 CLIENT_WAIT_SECONDS = 45.0
-#: Seconds between polls of a task that is not ready.
+#: Seconds between polls of a task that is not ready, and for each answer that is waiting ahead.
 POLL_SECONDS = 0.4
+#: The longest time between the polls of an answer at the end of a queue.
+MAX_QUEUE_POLL_SECONDS = 6.0
 #: Attempts to store an answer. After losing a race with a timer, the request may be pending again.
 MAX_WRITE_ATTEMPTS = 4
 #: Attempts under a policy, where each lost race may be another vote.
@@ -274,7 +276,10 @@ class AnswerService:
             if not has_waited:
                 telemetry.count_delayed_answer(result.cause)
             has_waited = True
-            await asyncio.sleep(min(result.seconds, give_up_at - time.monotonic()))
+            # Each answer ahead takes a task start, and polls use the connections that workers need.
+            queue_seconds = min(POLL_SECONDS * place.count_answers_ahead(), MAX_QUEUE_POLL_SECONDS)
+            sleep_seconds = max(result.seconds, queue_seconds)
+            await asyncio.sleep(min(sleep_seconds, give_up_at - time.monotonic()))
             await watcher.reload()
 
     async def _validate_or_delay(self, request: StoredRequest, place: QueuePlace) -> ValidatedAnswer | _Delay:

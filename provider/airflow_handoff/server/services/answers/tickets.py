@@ -59,6 +59,7 @@ class QueuePlace:
         self._write_limiter = write_limiter
         #: The request as it was when its tickets were last read.
         self._request: StoredRequest | None = None
+        self._queued_tickets: list[Ticket] = []
         self._is_renewed = False
 
     async def __aenter__(self) -> QueuePlace:
@@ -104,10 +105,15 @@ class QueuePlace:
         """Read the request's tickets, including one that an earlier try of this answer has taken."""
         queued_tickets = tickets.read_tickets(request.record)
         self._request = request
+        self._queued_tickets = queued_tickets
         self.ticket = next((ticket for ticket in queued_tickets if ticket.key == self._ticket_key), None)
         self.is_first = not queued_tickets or queued_tickets[0] == self.ticket
         if self.ticket is not None:
             self.submission = replace(self.submission, arrived_at=self.ticket.arrived_at)
+
+    def count_answers_ahead(self) -> int:
+        """Return how many answers were waiting ahead of this one when the tickets were last read."""
+        return sum(self.ticket is None or ticket < self.ticket for ticket in self._queued_tickets)
 
     async def hold_ticket(self, request: StoredRequest) -> None:
         """Take or renew a ticket before waiting, unless the answer could not count."""

@@ -135,6 +135,28 @@ async def test_delay_is_limited_while_other_votes_keep_arriving(api, dag_id, mon
     assert response.json().keys() >= {"digest", "try_number"}
 
 
+@pytest.mark.parametrize(("ahead", "seconds"), [(0, 0.4), (1, 0.4), (5, 2), (20, 6)])
+async def test_waiting_vote_polls_by_its_place_in_the_queue(api, dag_id, monkeypatch, ahead, seconds):
+    """Tickets of later answers do not count, even if they were written first."""
+    ask(dag_id, required_approvals=100, form={})
+    assert (await api.approve(dag_id, "gate", user="alice")).status_code == 200
+    record = records.read_request(dag_id, "run", "gate", -1)
+    now = tickets.read_database_time()
+    for number, place in enumerate([now - 60] * ahead + [now + 600] * 3):
+        ticket = tickets.Ticket(place, f"key{number}", rows.utcnow(), 1)
+        tickets.write_ticket(record, "carol", entries.User(id="carol", name="carol"), ticket, now + 900)
+    sleeps = []
+
+    async def empty_queue(duration):
+        sleeps.append(duration)
+        forget_tickets()
+        rows.count_vote(dag_id, "run", "gate")
+
+    monkeypatch.setattr(answer, "asyncio", SimpleNamespace(sleep=empty_queue))
+    assert (await api.approve(dag_id, "gate", user="bob")).status_code == 200
+    assert sleeps == [seconds]
+
+
 def at_each_poll(monkeypatch: pytest.MonkeyPatch, *steps: Any) -> None:
     """Await the next step instead of sleeping while an answer is delayed."""
     left = list(steps)
