@@ -45,7 +45,7 @@ from airflow_handoff.server.services.lists import inbox
 from airflow_handoff.server.services.lists.runs import read_outcomes
 from airflow_handoff.server.services.obstacles import find_obstacles
 from airflow_handoff.server.services.request import StoredRequest
-from airflow_handoff.server.services.users.access import Viewer
+from airflow_handoff.server.services.users.access import ListViewer, Viewer
 from airflow_handoff.server.services.users.availability import Availability
 from airflow_handoff.server.services.users.display_names import DisplayNames
 from airflow_handoff.server.services.users.identity import to_respondent
@@ -321,7 +321,7 @@ def _build_inbox_content(
     formats = read_browser_formats(request)
     outcomes = {} if is_selectable else read_outcomes(page.requests)
     rows = []
-    viewer = Viewer(user)
+    viewer = ListViewer(user)
     dag_ids = {stored_request.record.dag_id for stored_request in page.requests if is_selectable}
     viewer.assume_permission(
         filter_permitted_dags(user, dag_ids, inbox.READ_PERMISSION, inbox.ANSWER_PERMISSION)

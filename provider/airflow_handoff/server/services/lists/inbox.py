@@ -16,7 +16,7 @@ from airflow_handoff._store import inbox
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.cache import LruCache
 from airflow_handoff.server.services.request import StoredRequest
-from airflow_handoff.server.services.users.access import Viewer
+from airflow_handoff.server.services.users.access import ListViewer, Viewer
 from airflow_handoff.server.services.users.identity import require_session
 
 if TYPE_CHECKING:
@@ -69,7 +69,7 @@ def list_requests(
     count_limit = len(keys)
     if is_personal:
         count_limit = max(MAX_COUNT, offset + limit)
-        viewer = Viewer(user)
+        viewer = ListViewer(user)
         viewer.assume_permission(dag_ids)
         answerable_keys = _iter_answerable_keys(viewer, keys, resumed_requests, with_votes=view == "votes")
         keys = list(islice(answerable_keys, count_limit + 1))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import functools
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta, timezone
@@ -50,7 +49,7 @@ from airflow_handoff.server.services.lists.inbox import list_requests as list_in
 from airflow_handoff.server.services.obstacles import find_obstacles
 from airflow_handoff.server.services.outlook import Outlook
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest, is_handled_by_handoff
-from airflow_handoff.server.services.users.access import Access, Viewer
+from airflow_handoff.server.services.users.access import Access, ListViewer, Viewer
 from airflow_handoff.server.services.users.availability import Availability
 from airflow_handoff.server.services.users.identity import require_session
 from airflow_handoff.server.services.users.respondents import (
@@ -157,7 +156,10 @@ def render_inbox_page(user: BaseUser, query: InboxQuery) -> bytes:
     page = list_inbox_requests(user, "mine" if query.mine else "all", filters, "oldest", query.limit, 0)
     if (page.is_capped or page.total > query.limit) and page.last_key:
         cursor = f"{(page.last_key.asked_at - _EPOCH) // _MICROSECOND}-{UUID(page.last_key.ti_id).hex}"
-    return _serialize_page(page.requests, _ListViewer(user), cursor)
+    viewer = ListViewer(user)
+    listed_dags = {request.record.dag_id for request in page.requests}
+    viewer.assume_permission(filter_permitted_dags(user, listed_dags, ANSWER_PERMISSION))
+    return _serialize_page(page.requests, viewer, cursor)
 
 
 def render_pending_page(user: BaseUser, query: PendingQuery) -> bytes:
@@ -175,7 +177,7 @@ def render_pending_page(user: BaseUser, query: PendingQuery) -> bytes:
     request_records = inbox.stream_records(
         [ti_id for ti_id, dag_id in dags_by_attempt.items() if dag_id in readable_dags]
     )
-    viewer = _ListViewer(user)
+    viewer = ListViewer(user)
     viewer.assume_permission(answerable_dags)
     next_cursor = None
     if len(dags_by_attempt) == query.limit:
@@ -185,14 +187,16 @@ def render_pending_page(user: BaseUser, query: PendingQuery) -> bytes:
     )
 
 
-def _serialize_page(requests: Iterable[StoredRequest], viewer: _ListViewer, cursor: str | None) -> bytes:
+def _serialize_page(requests: Iterable[StoredRequest], viewer: Viewer, cursor: str | None) -> bytes:
     pending_requests = (request for request in requests if request.is_pending)
+    lookups = _Lookups(viewer)
     items = []
     while batch := list(islice(pending_requests, _DESCRIBED_AT_ONCE)):
+        lookups.load_assignees(batch)
         for request, description in zip(batch, read_descriptions(batch), strict=True):
             detail = _build_hitl_detail(request.record)
-            detail |= _build_handoff_fields(request.copy_with_vote_counted(), viewer)
-            detail["obstacles"] = find_obstacles(request, viewer.availability)
+            detail |= _build_handoff_fields(request.copy_with_vote_counted(), lookups)
+            detail["obstacles"] = find_obstacles(request, lookups.availability)
             detail["description"] = _convert_description(description)
             _upgrade_body(detail, request)
             items.append(to_json(detail, inf_nan_mode="null"))
@@ -217,14 +221,36 @@ def _build_hitl_detail(record: records.RequestRecord) -> dict[str, Any]:
     }
 
 
-class _ListViewer(Viewer):
-    """The caller, with lookups that are shared by all requests in one response."""
+class _Lookups:
+    """What all requests in one response share."""
 
-    def __init__(self, user: BaseUser) -> None:
-        super().__init__(user)
+    def __init__(self, viewer: Viewer) -> None:
+        self.viewer = viewer
         self.availability = Availability()
         self.resume_delay = get_resume_delay()
-        self.find_unknown_users = functools.cache(find_unknown_users)
+        self._can_list_users = True
+        self._is_unknown: dict[Respondent, bool] = {}
+
+    def load_assignees(self, requests: Iterable[StoredRequest]) -> None:
+        """Look up the accounts of the assignees of all these requests together."""
+        now = datetime.now(timezone.utc)
+        users = {user for request in requests for user in request.list_current_assignees(now)}
+        self.availability.load_accounts(users)
+        self._load_users(users)
+
+    def find_unknown_users(self, users: Sequence[Respondent]) -> list[Respondent] | None:
+        """Return the users who have no account, or ``None`` if the auth manager cannot tell."""
+        if new_users := set(users) - self._is_unknown.keys():
+            self._load_users(new_users)
+        if not self._can_list_users:
+            return None
+        return [user for user in users if self._is_unknown[user]]
+
+    def _load_users(self, users: set[Respondent]) -> None:
+        unknown_users = find_unknown_users(users)
+        self._can_list_users = unknown_users is not None
+        self._is_unknown |= dict.fromkeys(users, False)
+        self._is_unknown |= dict.fromkeys(unknown_users or (), True)
 
 
 async def read_hitl_detail(
@@ -289,14 +315,15 @@ def _add_handoff_fields(details: list[dict[str, Any]], user: BaseUser, *, is_lis
         for record in records.read_requests([key for key in task_keys if key])
     }
     descriptions = dict(zip(requests, read_descriptions(list(requests.values())), strict=True))
-    viewer = _ListViewer(user)
+    lookups = _Lookups(ListViewer(user) if is_list else Viewer(user))
+    lookups.load_assignees(requests.values())
     for task_key, detail in zip(task_keys, details, strict=True):
         if task_key is not None and task_key in requests:
             request = requests[task_key]
-            detail.update(_build_handoff_fields(request, viewer))
-            _include_vote_being_counted(detail, request, viewer)
+            detail.update(_build_handoff_fields(request, lookups))
+            _include_vote_being_counted(detail, request, lookups)
             outlook = None if is_list else Outlook(request, user)
-            detail["obstacles"] = find_obstacles(request, viewer.availability, outlook)
+            detail["obstacles"] = find_obstacles(request, lookups.availability, outlook)
             detail["description"] = _convert_description(descriptions[task_key])
             _upgrade_body(detail, request)
         else:
@@ -343,14 +370,14 @@ def _convert_description(description: Description) -> RequestDescription:
     )
 
 
-def _include_vote_being_counted(detail: dict[str, Any], request: StoredRequest, viewer: _ListViewer) -> None:
+def _include_vote_being_counted(detail: dict[str, Any], request: StoredRequest, lookups: _Lookups) -> None:
     """Report a vote that the task has yet to count. Only its voter can build on its corrections."""
     decision = request.vote_being_counted
     counted_request = request.copy_with_vote_counted()
     if not isinstance(decision, Counted) or counted_request.state is None:
         return
-    access = viewer.check_access(counted_request)
-    facts = _build_facts(counted_request.state, access, viewer)
+    access = lookups.viewer.check_access(counted_request)
+    facts = _build_facts(counted_request.state, access, lookups)
     voter = decision.vote.respondent
     if voter is not None and voter.is_same_as(access.respondent):
         for name, (_, value) in decision.vote.changed.items():
@@ -361,25 +388,25 @@ def _include_vote_being_counted(detail: dict[str, Any], request: StoredRequest, 
     detail.update(handoff=facts, pending=True)
 
 
-def _build_handoff_fields(request: StoredRequest, viewer: _ListViewer) -> dict[str, Any]:
-    access = viewer.check_access(request)
-    facts = _build_facts(request.state, access, viewer) if request.state else None
+def _build_handoff_fields(request: StoredRequest, lookups: _Lookups) -> dict[str, Any]:
+    access = lookups.viewer.check_access(request)
+    facts = _build_facts(request.state, access, lookups) if request.state else None
     fields = {"handoff": facts, "mine": access.denial is None}
     if request.record.partition_key is not None:
         return fields | {"partition_key": request.record.partition_key}
     return fields
 
 
-def _build_facts(state: RequestState, access: Access, viewer: _ListViewer) -> HandoffFacts:
+def _build_facts(state: RequestState, access: Access, lookups: _Lookups) -> HandoffFacts:
     """Build the ``handoff`` field of a request."""
     now = datetime.now(timezone.utc)
     assignees = list_assignees_and_delegates(state, now)
     vote_progress = compute_progress(state, now)
     suspended_at = access.request.record.updated_at
-    unknown_assignees = viewer.find_unknown_users(tuple(assignees))
+    unknown_assignees = lookups.find_unknown_users(assignees)
     answerable_at = None
     if suspended_at is not None:
-        answerable_at = suspended_at + viewer.resume_delay
+        answerable_at = suspended_at + lookups.resume_delay
     table = None
     if state.table:
         table = TableFacts.model_validate(state.table, from_attributes=True)

@@ -78,6 +78,8 @@ class Viewer:
     :param user: The auth manager's user, or a :class:`SignedUser`.
     """
 
+    _identifies_requesters = True
+
     def __init__(self, user: BaseUser | SignedUser) -> None:
         self.user = user
         self._dag_denials: dict[str, Denial | None] = {}
@@ -92,7 +94,9 @@ class Viewer:
         """Return whether the user may answer, whatever the answer is."""
         has_assignees = request.state is not None and bool(request.state.question.assigned_users)
         delegations = self.delegations if has_assignees else ()
-        request = refresh_delegations_and_requester(request, self.user, delegations)
+        request = refresh_delegations_and_requester(
+            request, self.user, delegations, identifies_requester=self._identifies_requesters
+        )
         state = request.state
         now = datetime.now(timezone.utc)
         assignees = list_assignees_and_delegates(state, now) if state else ()
@@ -161,3 +165,13 @@ class Viewer:
         return Denial(
             f"An earlier account named {approver.name} has already voted on this request.", "excluded"
         )
+
+
+class ListViewer(Viewer):
+    """A logged-in user who reads a list. Never use it to authorize an answer.
+
+    It recognizes a requester by what the task has stored and by their current names. Finding their former
+    names takes a search of the audit log for each request.
+    """
+
+    _identifies_requesters = False

@@ -110,13 +110,18 @@ def describe_unknown_user(user: Respondent) -> str:
 
 
 def refresh_delegations_and_requester(
-    request: StoredRequest, user: BaseUser | SignedUser, delegations: Delegations | None = None
+    request: StoredRequest,
+    user: BaseUser | SignedUser,
+    delegations: Delegations | None = None,
+    *,
+    identifies_requester: bool = True,
 ) -> StoredRequest:
     """Update a request's state with the current delegations and the requester's identity.
 
     The copies in the resume kwargs may be outdated. Blocks on the database.
 
     :param delegations: The result of :func:`read_delegations`, to share it between requests.
+    :param identifies_requester: Whether to look up a requester of whom the task knew only the name.
     """
     if (state := request.state) is None:
         return request
@@ -126,7 +131,7 @@ def refresh_delegations_and_requester(
         active = delegation.select_for_request(delegations, state, datetime.now(timezone.utc))
         if active != state.delegations:
             state = state.model_copy(update={"delegations": active})
-    if state.policy is not None:
+    if state.policy is not None and identifies_requester:
         state = _add_exclusions(state, _iter_additional_exclusions(request, state.policy, user))
     return replace(request, state=extend_exclusions_to_account(user, state))
 
