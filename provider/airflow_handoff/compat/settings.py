@@ -26,7 +26,7 @@ BOUNDS: dict[str, tuple[float, float]] = {
 }
 #: The options that ``guards = False`` turns off.
 GUARDS = ("start_check", "guard_mark_success", "guard_partial_clears", "guard_airflow_api")
-BOOLEANS = {"true": True, "t": True, "1": True, "false": False, "f": False, "0": False}
+_BOOLEANS = {"true": True, "t": True, "1": True, "false": False, "f": False, "0": False}
 
 
 @functools.cache
@@ -62,13 +62,18 @@ def get_boolean(name: str) -> bool:
     text = _read_option(name)
     if name in GUARDS and not get_boolean("guards"):
         return False
-    if name == "guard_mark_success" and text.strip().lower() not in BOOLEANS:
+    value = parse_boolean(text)
+    if name == "guard_mark_success" and value is None:
         return get_boolean("guard_airflow_api")
-    value = BOOLEANS.get(text.strip().lower())
     if value is not None:
         return value
     _log_invalid_value(name, text, "True or False")
-    return BOOLEANS[get_default(name).lower()]
+    return _BOOLEANS[get_default(name).lower()]
+
+
+def parse_boolean(text: str) -> bool | None:
+    """Parse a boolean as Airflow does, which ignores a comment after it. Return ``None`` if it is invalid."""
+    return _BOOLEANS.get(text.partition("#")[0].strip().lower())
 
 
 def _read_option(name: str) -> str:

@@ -88,6 +88,6 @@ def describe_invalid_settings() -> list[str]:
     boolean_options = {name for name, option in declared_options.items() if option["type"] == "boolean"}
     for name in sorted({*boolean_options, *settings.GUARDS}):
         value = str(conf.get("handoff", name, fallback="")).strip()
-        if value and value.lower() not in settings.BOOLEANS:
+        if value and settings.parse_boolean(value) is None:
             errors.append(f"[handoff] {name} is {value!r}, expected True or False")
     return errors

@@ -88,7 +88,7 @@ def test_invalid_boolean_uses_default(
     with caplog.at_level(logging.ERROR):
         assert settings.get_boolean("guard_airflow_api") is True
     assert "[handoff] guard_airflow_api = ja is not True or False: True is used instead" in caplog.text
-    for word in ("False", "f", "0", "True", "t", "1"):
+    for word in ("False", "f", "0", "True", "t", "1", "False  # incident", "0#1", " TRUE # False"):
         monkeypatch.setenv(variable("guard_airflow_api"), word)
         assert settings.get_boolean("guard_airflow_api") is conf.getboolean("handoff", "guard_airflow_api")
 
