@@ -6,17 +6,20 @@ import sys
 import traceback
 from collections import Counter
 from pathlib import Path
+from unittest import mock
 
 import pytest
 from airflow import settings
+from airflow.providers.standard.operators import hitl as standard
 from dev.payments import Payments, add_step, pay
 from sqlalchemy import event
 
 import airflow_handoff
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import dags, starts
+from airflow_handoff._store import dags, records, requesters, starts
 from airflow_handoff.operators.hitl import ApprovalOperator
-from airflow_handoff.server.middleware import dispatch, fallback
+from airflow_handoff.server import known_dags
+from airflow_handoff.server.middleware import dispatch
 from airflow_handoff.server.services.tasks import graphs
 
 
@@ -84,7 +87,7 @@ def test_dag_with_approvals_runs_without_its_guards_after_a_model_has_moved(airf
 def test_error_in_the_check_stops_only_dags_with_approvals_also_after_a_restart(airflow, monkeypatch):
     run = Payments(airflow, guarded)
     monkeypatch.setattr(starts, "read_effective_dag_version", fail)
-    monkeypatch.setattr(fallback, "KNOWN_DAGS", set())
+    monkeypatch.setattr(known_dags, "KNOWN_DAGS", set())
     monkeypatch.setattr("airflow_handoff.server.middleware.start_check.UNCHECKED_START_COUNTS", Counter())
     run.answer("ask", "Approve")
     assert (run.state("ask"), run.paid) == ("success", [])
@@ -96,8 +99,8 @@ def test_error_in_the_check_stops_only_dags_with_approvals_also_after_a_restart(
 def test_task_does_not_start_while_the_database_fails(airflow, monkeypatch):
     run = Payments(airflow, guarded)
     monkeypatch.setattr(starts, "read_effective_dag_version", fail)
-    monkeypatch.setattr(fallback, "KNOWN_DAGS", set())
-    monkeypatch.setattr(fallback, "iter_serialized_dags", fail)
+    monkeypatch.setattr(known_dags, "KNOWN_DAGS", set())
+    monkeypatch.setattr(known_dags, "list_dag_hashes", fail)
     run.answer("ask", "Approve")
     assert (run.state("prepare"), run.paid) == ("failed", [])
 
@@ -106,10 +109,50 @@ def test_task_does_not_start_if_no_version_of_its_dag_is_stored(airflow, monkeyp
     run = Payments(airflow, guarded)
     graphs.CACHE.clear()
     monkeypatch.setattr(dags, "read_serialized_dag", lambda *_: {})
-    monkeypatch.setattr(fallback, "iter_serialized_dags", lambda _: ())
+    monkeypatch.setattr(known_dags, "list_dag_hashes", lambda _: ())
     assert run.mark("prepare", user="olaf").status_code == 200
     assert (run.paid, run.state("pay")) == ([], "failed")
     assert Payments(airflow, unguarded).paid == ["B"]
+
+
+def test_fallback_reads_each_dag_version_once(airflow, monkeypatch):
+    monkeypatch.setattr(starts, "read_effective_dag_version", fail)
+    with mock.patch.object(known_dags, "read_dag_json", wraps=known_dags.read_dag_json) as read:
+        run = Payments(airflow, unguarded)
+        assert (run.paid, read.call_count) == (["B"], 1)
+        run.deploy(guarded)
+        assert (known_dags.may_have_approvals([run.dag_id]), read.call_count) == (True, 2)
+
+
+def test_error_in_reading_a_dag_stops_only_dags_with_approvals(airflow, monkeypatch):
+    def change_run(run):
+        xcoms = f"{run.path}/taskInstances/prepare/xcomEntries"
+        responses = [run.clear("pay"), run.mark("ask"), run.call("bob", "POST", xcoms, key="k", value=1)]
+        responses.append(run.call("bob", "PATCH", run.path, state="success"))
+        return [response.status_code for response in responses]
+
+    def ask_with_standard_operators():
+        unguarded()
+        standard.ApprovalOperator(task_id="ask", subject="Pay?")
+        standard.ApprovalOperator(task_id="confirm", subject="Sure?")
+
+    ours = Payments(airflow, guarded)
+    graphs.CACHE.clear()
+    monkeypatch.setattr(known_dags, "KNOWN_DAGS", set())
+    monkeypatch.setattr(dags, "read_serialized_dag", fail)
+    other = Payments(airflow, ask_with_standard_operators)
+    other.answer("confirm", "Approve")
+    assert (change_run(other), other.paid) == ([200, 200, 201, 200], ["B", "B"])
+    assert (change_run(ours), ours.state("ask"), ours.paid) == ([503] * 4, "pending", [])
+
+
+def test_requester_is_recorded_if_a_dag_with_approvals_cannot_be_read(airflow, monkeypatch, configure):
+    configure("guards", "False  # incident")
+    monkeypatch.setattr(dags, "read_serialized_dag", fail)
+    run = Payments(airflow, guarded)
+    assert run.state("total") == "success"
+    record = records.read_request(run.dag_id, "R", "ask", -1)
+    assert requesters.read_requester(record)["username"] == "rita"
 
 
 def test_unknown_dag_format_stops_only_dags_with_approvals(airflow, monkeypatch):

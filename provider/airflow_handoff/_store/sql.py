@@ -121,22 +121,29 @@ def sort_query(query: AnySelect, *columns: Any) -> AnySelect:
     return query.order_by(*columns).prefix_with("/*+ SET_VAR(sort_buffer_size = 64M) */", dialect="mysql")
 
 
-def iter_serialized_dags(dag_ids: Collection[str]) -> Iterator[str]:
-    """Yield the JSON of every version of these Dags. This needs none of Airflow's models."""
-    from airflow import settings
-    from sqlalchemy import Text, cast, column, select, table
+def list_dag_hashes(dag_ids: Collection[str]) -> list[tuple[str, str]]:
+    """Return the Dag ID and the hash of every version of these Dags. This needs none of Airflow's models."""
+    from sqlalchemy import select
 
-    dag_table = table("serialized_dag", column("dag_id"), column("data"), column("data_compressed"))
-    query = select(cast(dag_table.c.data, Text), dag_table.c.data_compressed).where(
-        dag_table.c.dag_id.in_(dag_ids)
-    )
-    engine: Any = settings.engine
-    with engine.connect() as connection:
-        for text, compressed in connection.execute(query):
-            if compressed:
-                yield zlib.decompress(compressed).decode()
-            else:
-                yield str(text)
+    columns = _build_serialized_dag_table().c
+    return fetch_rows(select(columns.dag_id, columns.dag_hash).where(columns.dag_id.in_(dag_ids)))
+
+
+def read_dag_json(dag_id: str, dag_hash: str) -> str:
+    """Return the JSON of a Dag version, which must exist. This needs none of Airflow's models."""
+    from sqlalchemy import Text, cast, select
+
+    columns = _build_serialized_dag_table().c
+    query = select(cast(columns.data, Text), columns.data_compressed)
+    query = query.where(columns.dag_id == dag_id, columns.dag_hash == dag_hash)
+    text, compressed = fetch_rows(query.limit(1))[0]
+    return zlib.decompress(compressed).decode() if compressed else str(text)
+
+
+def _build_serialized_dag_table() -> Any:
+    from sqlalchemy import column, table
+
+    return table("serialized_dag", *map(column, ("dag_id", "dag_hash", "data", "data_compressed")))
 
 
 def parse_json(text: str | None) -> Any:

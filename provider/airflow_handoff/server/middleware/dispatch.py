@@ -122,25 +122,31 @@ class HandoffMiddleware:
             await self.app(scope, receive, send)
 
     async def _serve_with_guards(self, scope: Scope, receive: Receive, send: Send) -> None:
+        from airflow_handoff.server.middleware.fallback import report_unknown_approvals
+
         guards_marks = self._is_setting_enabled("guard_mark_success")
         guards_clears = self._is_setting_enabled("guard_partial_clears")
         if not self._is_setting_enabled("guards"):
             await self.app(scope, receive, send)
         elif guards := _try_import("middleware.marks"):
-            await guards.guard_state_changes(
-                self.app, scope, receive, send, marks=guards_marks, partial_clears=guards_clears
-            )
+            async with report_unknown_approvals(scope, receive, send):
+                await guards.guard_state_changes(
+                    self.app, scope, receive, send, marks=guards_marks, partial_clears=guards_clears
+                )
         else:
             await self._serve_fallback(scope, receive, send)
 
     async def _serve_record_change(
         self, match: re.Match[str], scope: Scope, receive: Receive, send: Send
     ) -> None:
+        from airflow_handoff.server.middleware.fallback import report_unknown_approvals
+
         if not self._is_setting_enabled("guards"):
             await self.app(scope, receive, send)
         elif records := _try_import("middleware.records"):
             path = records.RecordPath(*match.groups())
-            await records.guard_record_changes(self.app, path, scope, receive, send)
+            async with report_unknown_approvals(scope, receive, send):
+                await records.guard_record_changes(self.app, path, scope, receive, send)
         else:
             await self._serve_fallback(scope, receive, send)
 
@@ -300,9 +306,9 @@ def _parse_task_key(scope: Scope) -> TaskKey | None:
 async def _is_handoff_request(task_key: TaskKey) -> bool:
     from starlette.concurrency import run_in_threadpool
 
-    from airflow_handoff._store import dags, records
+    from airflow_handoff._store import records
     from airflow_handoff.exceptions import HandoffError
-    from airflow_handoff.server.services.lists.approval_keys import is_handoff_task
+    from airflow_handoff.server.services.lists.approval_keys import has_handoff_instance
     from airflow_handoff.server.services.request import is_handled_by_handoff
 
     def check_in_database() -> bool:
@@ -311,7 +317,7 @@ async def _is_handoff_request(task_key: TaskKey) -> bool:
         except (ImportError, AttributeError):
             # Airflow's HITL models have changed. Other providers' requests must keep working.
             dag_id, run_id, task_id, *_ = task_key
-            if dags.has_matching_instance(dag_id, run_id, task_id, is_handoff_task):
+            if has_handoff_instance(dag_id, run_id, task_id):
                 raise
             return False
         try:

@@ -7,20 +7,17 @@ from __future__ import annotations
 
 import contextlib
 import json
-import logging
 import re
-from collections.abc import Collection
+from collections.abc import AsyncIterator
 
 from starlette.concurrency import run_in_threadpool
 from starlette.requests import Request
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from airflow_handoff._store.sql import iter_serialized_dags
-from airflow_handoff.hitl.guards.graph import mentions_approvals
 from airflow_handoff.server.errors import ProblemResponse
-from airflow_handoff.server.known_dags import KNOWN_DAGS
+from airflow_handoff.server.known_dags import ApprovalsUnknown, may_have_approvals
 
-log = logging.getLogger(__name__)
+FAILURE_MESSAGE = "The Handoff plugin failed. Check the API server log."
 
 
 async def respond_unavailable(scope: Scope, receive: Receive, send: Send) -> None:
@@ -29,15 +26,13 @@ async def respond_unavailable(scope: Scope, receive: Receive, send: Send) -> Non
     await ProblemResponse(503, text)(scope, receive, send)
 
 
-def may_have_approvals(dag_ids: Collection[str]) -> bool:
-    """Return whether any version of these Dags has a Handoff HITL task, or that cannot be ruled out."""
-    if not KNOWN_DAGS.isdisjoint(dag_ids):  # Their serialized versions may have been deleted.
-        return True
+@contextlib.asynccontextmanager
+async def report_unknown_approvals(scope: Scope, receive: Receive, send: Send) -> AsyncIterator[None]:
+    """Answer with 503 if a guard in this context cannot read a Dag that may have approvals."""
     try:
-        return any(map(mentions_approvals, iter_serialized_dags(dag_ids)))
-    except Exception:
-        log.exception("Could not read the Dags %s", dag_ids)
-        return True
+        yield
+    except ApprovalsUnknown:
+        await ProblemResponse(503, FAILURE_MESSAGE)(scope, receive, send)
 
 
 async def block_dags_with_approvals(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> None:

@@ -14,7 +14,7 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import keys
 from airflow_handoff._store import dags
 from airflow_handoff.hitl.guards.graph import Graph, UnreadableDag
-from airflow_handoff.server.known_dags import KNOWN_DAGS
+from airflow_handoff.server.known_dags import KNOWN_DAGS, suppress_errors_without_approvals
 from airflow_handoff.server.services.tasks import graphs
 
 if TYPE_CHECKING:
@@ -33,6 +33,7 @@ class GuardedCall:
         self._read_latest_version = functools.cache(dags.read_latest_version)
         self._is_pinned = functools.cache(dags.is_run_pinned)
         self._read_cached_graph = functools.cache(self._read_graph)
+        self.read_run_graph = functools.cache(self._read_run_graph)
 
     @functools.cached_property
     def user(self) -> BaseUser | None:
@@ -51,12 +52,14 @@ class GuardedCall:
             self._is_op_by_dag[dag_id] = is_op
         return self._is_op_by_dag[dag_id]
 
-    def read_run_graph(self, dag_id: str, run_id: str, dag_version_id: UUID | str | None) -> Graph | None:
+    def _read_run_graph(self, dag_id: str, run_id: str, dag_version_id: UUID | str | None) -> Graph | None:
         """Return the structure of the Dag that a run uses. A task instance can name an earlier version."""
-        latest_version_id = self._read_latest_version(dag_id)
-        if dag_version_id != latest_version_id and self._is_pinned(dag_id, run_id):
-            return self._read_cached_graph(dag_id, dag_version_id)
-        return self._read_cached_graph(dag_id, latest_version_id)
+        with suppress_errors_without_approvals(dag_id):
+            latest_version_id = self._read_latest_version(dag_id)
+            if dag_version_id != latest_version_id and self._is_pinned(dag_id, run_id):
+                return self._read_cached_graph(dag_id, dag_version_id)
+            return self._read_cached_graph(dag_id, latest_version_id)
+        return None
 
     def _read_graph(self, dag_id: str, dag_version_id: UUID | str | None) -> Graph | None:
         """Return the structure of a Dag version, or of the latest one if that is missing.

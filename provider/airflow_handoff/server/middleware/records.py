@@ -117,7 +117,7 @@ def _is_protected(call: GuardedCall, path: RecordPath) -> bool:
     if path.is_xcom and graph and protection.is_xcom_protected(graph, ti.task_id, path.key or ""):
         return True
     # This also finds a program that has asked, and a request that the Dag no longer has.
-    is_request = dags.has_matching_instance(ti.dag_id, ti.run_id, ti.task_id, approval_keys.is_handoff_task)
+    is_request = approval_keys.has_handoff_instance(ti.dag_id, ti.run_id, ti.task_id)
     if path.is_xcom:
         return is_request
     if not is_request and not (graph and ti.task_id in graph.nodes and graph.nodes[ti.task_id].kind):

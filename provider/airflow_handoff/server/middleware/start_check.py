@@ -11,7 +11,8 @@ from collections import Counter
 from airflow_handoff.compat.executors import starts_containers
 from airflow_handoff.compat.versions import HAS_CLEAN_START_REJECTION
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
-from airflow_handoff.server.middleware.fallback import may_have_approvals
+from airflow_handoff.server.known_dags import may_have_approvals
+from airflow_handoff.server.middleware.fallback import FAILURE_MESSAGE
 
 log = logging.getLogger(__name__)
 
@@ -39,7 +40,7 @@ def check_start(exchange: Exchange) -> BufferedResponse:
             UNCHECKED_START_COUNTS[type(error).__name__] += 1
             return reply
         # The worker repeats the call, and Airflow accepts a duplicate start.
-        return reply.copy_with_json({"detail": "The Handoff plugin failed. Check the API server log."}, 503)
+        return reply.copy_with_json({"detail": FAILURE_MESSAGE}, 503)
     if denial is None:
         return reply
     state, reason = denial
