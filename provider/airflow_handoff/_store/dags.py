@@ -18,7 +18,6 @@ from sqlalchemy import Text, cast, select
 from airflow_handoff._schema import keys
 from airflow_handoff._schema.envelopes import list_serialized_tasks
 from airflow_handoff._store.records import (
-    NON_PYTHON_OPERATORS,
     to_id_column_type,
 )
 from airflow_handoff._store.sql import (
@@ -160,21 +159,15 @@ def read_any_instance(dag_id: str, run_id: str, task_id: str) -> Any:
 
 
 def has_request_instance(dag_id: str, run_id: str, task_id: str, is_request: Callable[[Any], bool]) -> bool:
-    """Return whether any instance of a task in a Dag run is a request. Only programs need the HITL models.
+    """Return whether any instance of a task in a Dag run is a request. This does not need the HITL models.
 
     A task can have thousands of instances, so *is_request* gets only those that can differ: one for each Dag
-    version, one whose program has asked, and those that may have a request state.
+    version, and those that may have a request state.
     """
     same_task = (TI.dag_id == dag_id, TI.run_id == run_id, TI.task_id == task_id)
     instances = select(TI).where(*same_task)
-    kinds = fetch_rows(select(TI.dag_version_id, TI.custom_operator_name).where(*same_task).distinct())
-    queries = []
-    for version_id, operator in kinds:
-        queries.append(instances.where(TI.dag_version_id == version_id).limit(1))
-        if operator in NON_PYTHON_OPERATORS:
-            queries.append(
-                instances.where(TI.custom_operator_name == operator, TI.hitl_detail.has()).limit(1)
-            )
+    versions = fetch_rows(select(TI.dag_version_id).where(*same_task).distinct())
+    queries = [instances.where(TI.dag_version_id == version_id).limit(1) for (version_id,) in versions]
     queries.append(instances.where(cast(TI.next_kwargs, Text).contains(f'"{keys.STATE}"', autoescape=True)))
     with open_read_session() as session, borrow_session(session):
         return any(is_request(ti) for query in queries for ti in session.scalars(query).unique())

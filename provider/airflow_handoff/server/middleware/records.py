@@ -116,7 +116,7 @@ def _is_protected(call: GuardedCall, path: RecordPath) -> bool:
     graph = call.read_run_graph(ti.dag_id, ti.run_id, ti.dag_version_id)
     if path.is_xcom and graph and protection.is_xcom_protected(graph, ti.task_id, path.key or ""):
         return True
-    # This also finds a program that has asked, and a request that the Dag no longer has.
+    # This also finds a request that the Dag no longer has.
     is_request = approval_keys.has_handoff_instance(ti.dag_id, ti.run_id, ti.task_id)
     if path.is_xcom:
         return is_request

@@ -74,3 +74,10 @@ async def test_other_state_changes_are_unaffected(api: Api, dag_id: str) -> None
     rows.add_task(dag_id, "run", "ask")
     mark(dag_id, "success")
     assert rows.read_task(dag_id, "run", "ask")[0] == "success"
+
+
+async def test_non_python_task_can_be_marked(api: Api, dag_id: str) -> None:
+    """From Airflow 3.3 on, reading the ``hitl_detail`` of its instance would raise."""
+    rows.add_task(dag_id, "run", "load", ours=False, row=False, state="failed")
+    rows.change_task(dag_id, "run", "load", custom_operator_name="@task.stub")
+    assert (await marked(api, dag_id, "alice")).status_code == 200

@@ -10,7 +10,7 @@ from typing import Any
 from airflow_handoff._schema import keys
 from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff._schema.formats import FormatTooNew
-from airflow_handoff._store import dags, records
+from airflow_handoff._store import dags
 from airflow_handoff.hitl.guards import graph, stored_rules
 from airflow_handoff.hitl.task_rules import TaskRules
 from airflow_handoff.server.known_dags import suppress_errors_without_approvals
@@ -63,6 +63,4 @@ def is_handoff_task(ti: Any) -> bool:
     """Return whether one of Airflow's task instance objects is a Handoff request, pending or not."""
     if keys.STATE in (strip_envelopes(ti.next_kwargs) or ()):
         return True
-    if ti.task_id in read_approval_keys(ti.dag_id, ti.dag_version_id and str(ti.dag_version_id)):
-        return True
-    return ti.custom_operator_name in records.NON_PYTHON_OPERATORS and ti.hitl_detail is not None
+    return ti.task_id in read_approval_keys(ti.dag_id, ti.dag_version_id and str(ti.dag_version_id))
