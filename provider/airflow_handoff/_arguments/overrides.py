@@ -16,7 +16,7 @@ from airflow_handoff._arguments.effective import get_operator_class, read_argume
 from airflow_handoff._request import arguments
 from airflow_handoff.compat.structure import ParamsDict
 from airflow_handoff.hitl.policy_fields import ApprovalPolicy, Group
-from airflow_handoff.hitl.question_parts import COMMENT, FormField
+from airflow_handoff.hitl.question_parts import COMMENT, FormField, convert_schema_keys
 
 if TYPE_CHECKING:
     from airflow.sdk import DAG, Context
@@ -81,7 +81,7 @@ def read_form_from_serialized_params(task: Operator) -> dict[str, FormField]:
         is_described = isinstance(entry, Mapping) and "value" in entry
         field = entry if is_described else {"value": entry}
         is_required = name in declared_form and not declared_form[name].has_default and field["value"] is None
-        schema = dict(field.get("schema") or {})
+        schema = convert_schema_keys(field.get("schema") or {})
         form[name] = FormField(
             name, schema, field.get("description"), has_default=not is_required, value=field["value"]
         )

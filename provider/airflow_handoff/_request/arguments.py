@@ -22,6 +22,7 @@ from airflow_handoff.hitl.delivery.links import parse_query_value
 from airflow_handoff.hitl.question_parts import (
     MAX_COMMENT_CHARS,
     FormField,
+    convert_schema_keys,
     find_default_problems,
     find_option_problems,
 )
@@ -225,7 +226,7 @@ def build_form_fields(
     return {
         name: FormField(
             name=name,
-            schema=dict(param.schema),
+            schema=convert_schema_keys(param.schema),
             description=param.description,
             has_default=has_default(param),
             value=param.value if has_default(param) else None,

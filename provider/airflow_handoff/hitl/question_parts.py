@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import math
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -143,3 +144,18 @@ def _find_scalar_problems(value: object) -> Iterator[str]:
 def get_default_values(form: Mapping[str, FormField]) -> dict[str, Any]:
     """Return the values that a form is prefilled with."""
     return {name: field.value for name, field in form.items() if field.has_default}
+
+
+def convert_schema_keys(schema: Any, depth: int = 0) -> Any:
+    """Write the keys of a schema as JSON does. Those of ``values_display`` can be numbers or ``None``."""
+    if depth > MAX_DEPTH:  # Validation reports this.
+        return schema
+    if isinstance(schema, list):
+        return [convert_schema_keys(item, depth + 1) for item in schema]
+    if not isinstance(schema, Mapping):
+        return schema
+    converted = {}
+    for key, item in schema.items():
+        text = json.dumps(key) if isinstance(key, int | float | None) else key
+        converted[text] = convert_schema_keys(item, depth + 1)
+    return converted

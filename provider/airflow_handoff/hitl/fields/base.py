@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import timezone, tzinfo
 from typing import Any, ClassVar
@@ -218,6 +219,20 @@ class Choice(FieldType):
             if value is not None
         ]
 
+    def find_label(self, value: Any) -> str | None:
+        """Return the label that ``values_display`` has for a choice."""
+        labels = self.schema.get("values_display") or {}
+        for key in (str(value), to_text(value)):
+            if key in labels:
+                return str(labels[key])
+        if isinstance(value, str):
+            return None
+        for key, label in labels.items():  # The database may have reordered the keys of an object.
+            with suppress(ValueError):
+                if self.are_equal(json.loads(str(key)), value):
+                    return str(label)
+        return None
+
     def format_example(self, formats: Formats) -> str:
         """Return the first choice."""
         return next((label for _, label in self.list_choices()), "")
@@ -226,11 +241,12 @@ class Choice(FieldType):
         return dump_sorted_json(value)
 
     def _format_for_display(self, value: Any, formats: Formats) -> str:
-        default_label = to_text(value)
+        label = self.find_label(value)
+        if label is not None:
+            return label
         if isinstance(value, bool):
-            default_label = "Yes" if value else "No"
-        labels = self.schema.get("values_display") or {}
-        return str(labels.get(str(value), default_label))
+            return "Yes" if value else "No"
+        return to_text(value)
 
 
 class Boolean(Choice):

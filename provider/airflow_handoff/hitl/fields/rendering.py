@@ -259,7 +259,7 @@ def _format_by_type(part: _Part, formats: Formats) -> str | None:
     """Format a choice, a number or a time as a form shows it. Return ``None`` for any other value."""
     value_type = part.value_type
     value = part.value
-    if isinstance(value_type, Choice) and str(value) in (value_type.schema.get("values_display") or ()):
+    if isinstance(value_type, Choice) and value_type.find_label(value) is not None:
         return reveal_invisible(value_type.format_for_display(value, formats))
     if value_type.checks_type and value_type.control != "code" and type(value) in (str, int, float):
         with suppress(ValueError, OverflowError):

@@ -9,6 +9,7 @@ from airflow_handoff.hitl.fields.base import Boolean, Choice, Constant, FieldTyp
 from airflow_handoff.hitl.fields.containers import ListType, Record
 from airflow_handoff.hitl.fields.numbers import DecimalNumber, Integer, Number
 from airflow_handoff.hitl.fields.registry import COLUMN_TYPES_BY_FORMAT
+from airflow_handoff.hitl.fields.untyped import LinesOrJson, TextOrJson
 
 if TYPE_CHECKING:
     from airflow_handoff.hitl.question import FormField
@@ -61,7 +62,27 @@ def _build_type(
     if not has_fixed_values and (container := _build_container_type(schema, sample, definitions, nullable)):
         return container
     scalar_class = _choose_scalar_class(schema, nullable, sample)
+    if scalar_class is FieldType:
+        return _build_open_type(schema, nullable, sample)
     return scalar_class(schema, nullable, sample)
+
+
+def _build_open_type(schema: Mapping[str, Any], nullable: bool, sample: Any) -> FieldType:
+    """Return the type of a value that has no control of its own."""
+    types = list_json_types(schema) - {"null"}
+    is_untyped = not schema.keys() & {"type", *_COMBINATORS} or {} in schema.get("anyOf", ())
+    is_list = types == {"array"} or (is_untyped and isinstance(sample, list | tuple))
+    if is_list and _has_untyped_scalars(schema, sample):
+        return LinesOrJson(schema, nullable, sample)
+    if "string" in types or (is_untyped and not isinstance(sample, Mapping | list | tuple)):
+        return TextOrJson(schema, nullable, sample, accepts_lists=is_untyped or "array" in types)
+    return FieldType(schema, nullable, sample)
+
+
+def _has_untyped_scalars(schema: Mapping[str, Any], sample: Any) -> bool:
+    if schema.get("items") or "prefixItems" in schema or not isinstance(sample, list | tuple | None):
+        return False
+    return not any(isinstance(item, Mapping | list | tuple) for item in sample or ())
 
 
 def _build_container_type(

@@ -49,6 +49,7 @@ def _get_jinja_environment() -> jinja2.Environment:
         datetime=format_datetime,
         run_name=format_run_name,
         number=_format_count,
+        markdown=render_markdown,
     )
     return environment
 

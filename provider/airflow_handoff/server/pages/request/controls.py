@@ -78,6 +78,18 @@ class Control:
         return self.kind.format_hint(self.formats)
 
     @property
+    def is_password(self) -> bool:
+        """Whether to hide what is typed. A password input would drop the line breaks of a value."""
+        has_format = self.kind.schema.get("format") == "password"
+        return has_format and self.kind.control == "text" and "\n" not in self.texts[-1]
+
+    @property
+    def suggestions(self) -> list[str]:
+        """The examples that a text input offers."""
+        examples = self.kind.schema.get("examples", ()) if self.widget == "text" else ()
+        return [example for example in examples if isinstance(example, str)]
+
+    @property
     def concealed(self) -> str:
         """What the input does not show of its value: a fraction of a second, or hidden characters."""
         value = self.current
@@ -523,6 +535,14 @@ class Form:
             if form_data is not None:
                 control.load_form_data(form_data)
             self.controls[name] = control
+
+    def group_by_section(self) -> dict[str, dict[str, Control]]:
+        """Return the controls by the heading of their section, starting with those that have none."""
+        sections: dict[str, dict[str, Control]] = {"": {}}
+        for name, control in self.controls.items():
+            heading = str(self.fields[name].schema.get("section") or "")
+            sections.setdefault(heading, {})[name] = control
+        return sections
 
     def parse_values(self) -> dict[str, Any]:
         """Return the valid values, and attach an error to each invalid control. Call this only once."""

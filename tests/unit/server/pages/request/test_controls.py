@@ -12,6 +12,7 @@ from uuid import UUID
 from zoneinfo import ZoneInfo
 
 import pytest
+from airflow.sdk import Param
 from babel.localedata import locale_identifiers
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
@@ -25,6 +26,7 @@ from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import Answer, FormField, Question
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Counted, evaluate_event
+from airflow_handoff.operators.hitl import HITLEntryOperator
 from airflow_handoff.server.pages import html
 from airflow_handoff.server.pages.localization import read_submitted_formats
 from airflow_handoff.server.pages.request.controls import Form
@@ -49,7 +51,9 @@ class Entries(HTMLParser):
             self.entries.setdefault(found["name"], []).append(found.get("value", "").replace("\n", ""))
         elif tag == "select":
             self.select = found["name"]
-        elif tag == "option" and ("selected" in found or self.select not in self.entries):
+        elif tag == "datalist":
+            self.select = ""
+        elif tag == "option" and self.select and ("selected" in found or self.select not in self.entries):
             self.entries[self.select] = [found["value"]]
         elif tag == "textarea":
             self.textarea, self.text = found["name"], ""
@@ -249,3 +253,81 @@ def test_json_from_an_older_page_is_not_ignored() -> None:
 def test_unknown_locale_and_zone_fall_back(name: str) -> None:
     """Both come from the browser."""
     assert read_submitted_formats(QueryParams({"zone": name, "locale": name})) == Formats()
+
+
+@pytest.mark.parametrize(
+    ("param", "text", "expected"),
+    [
+        (corrections.build_correction_params({"po": None}, edit=True)["po"], "PO-17", "PO-17"),
+        (corrections.build_correction_params({"tags": []}, edit=True)["tags"], "a\r\nb", ["a", "b"]),
+        (Param(None), "PO-17", "PO-17"),
+        (Param(None), "007", "007"),
+        (Param(None), "17", 17),
+        (Param(None), '"17"', "17"),
+        (Param(None), '{"a": 1}', {"a": 1}),
+        (Param(1, type=["integer", "string"]), "all", "all"),
+        (Param(1, type=["integer", "string"]), "[draft] 2", "[draft] 2"),
+        (Param(1, type=["integer", "string"]), "500", 500),
+        (Param(["a"]), "one\r\n\r\n2", ["one", "2"]),
+        (Param(["a"]), '["one", 2]', ["one", 2]),
+        (Param([1]), "1\r\n2", [1, 2]),
+        (Param(type="array"), "4711", ["4711"]),
+    ],
+)
+def test_a_field_without_one_type_accepts_plain_text(param, text, expected):
+    """Valid JSON keeps its meaning."""
+    form = Form(build_form_fields({"x": param}), BERLIN)
+    assert submit(form, {"field-0": text}).parse_values() == {"x": expected}
+
+
+@pytest.mark.parametrize(
+    ("default", "text"),
+    [(None, '{"a": 1'), (None, "[1,"), (["a"], '["a"'), (["a"], '"a"]'), ({"a": 1}, "a"), ([{"a": 1}], "a")],
+)
+def test_broken_json_is_not_taken_for_text(default, text):
+    """Nor can text replace an object."""
+    form = submit(Form(build_form_fields({"x": Param(default)}), BERLIN), {"field-0": text})
+    assert form.parse_values() == {}
+    assert "Enter valid JSON" in form.list_errors()[0][0]
+
+
+@pytest.mark.parametrize(
+    ("value", "key"), [(2, 2), (2.0, 2), (True, True), (None, None), ({"a": 1, "b": 2}, '{"b": 2, "a": 1}')]
+)
+def test_a_choice_of_any_type_can_have_a_label(value, key):
+    """The keys of the labels are stored as text."""
+    params = {"x": Param(value, enum=[value], values_display={key: "High"})}
+    HITLEntryOperator(task_id="ask", subject="Choose", params=params)
+    assert ">High<" in rendered(Form(build_form_fields(params), BERLIN))
+
+
+def test_the_form_of_airflows_params_tutorial_works():
+    """Each default survives the page."""
+    from airflow.example_dags.example_params_ui_tutorial import dag
+
+    params = {name: dag.params.get_param(name) for name in dag.params}
+    HITLEntryOperator(task_id="ask", subject="Try", params=params)
+    form = Form(build_form_fields(params), BERLIN)
+    values = submit(form, {form.controls["required_field"].id: "Long enough"}).parse_values()
+    assert values == display.get_default_values(form.fields) | {"required_field": "Long enough"}
+    assert "<strong>favorite</strong>" in rendered(form)
+    assert '<option value="Bravo">' in rendered(form)
+
+
+def test_fields_are_grouped_by_section():
+    """A field without a section must not appear below the heading of another."""
+    params = {"iban": Param("", section="Billing"), "name": Param(""), "vat": Param("", section="Billing")}
+    sections = Form(build_form_fields(params), BERLIN).group_by_section()
+    assert [(heading, *controls) for heading, controls in sections.items()] == [
+        ("", "name"),
+        ("Billing", "iban", "vat"),
+    ]
+
+
+@pytest.mark.parametrize("default", [None, "x" * 40])
+def test_a_password_is_not_legible_in_its_input(default):
+    """Other long values get a text area."""
+    param = Param(default, type=["string", "null"], format="password", maxLength=500)
+    form = Form(build_form_fields({"pin": param}), BERLIN)
+    assert '<input type="password"' in rendered(form)
+    assert submit(form).parse_values() == {"pin": default}
