@@ -105,17 +105,23 @@ def test_no_marker_leaks_from_a_single_approval(tools, configure, shape, has_sna
     assert request.url in str(request.run.paid)
 
 
-@pytest.mark.full
-def test_the_page_never_submits_the_mask_of_a_corrected_cell(airflow):
-    run = Review(airflow, [{"id": "A", "token": "first"}], row_key="id", edit=["token"], required_approvals=2)
-    run.approve("ada", row_changes={"A": {"token": "second"}})
-    for user, text in (("bob", "third"), ("cleo", None)):
-        page = run.open(user)
-        if text:
-            (cell,) = [one for one in page.controls if one.get("value") == "***" and "aria-label" in one]
-            page.enter(cell["name"], text)
-        page.press("Approve").press("Approve")
-    assert run.paid == [[{"id": "A", "token": "third"}]]
+def test_only_users_who_can_answer_see_what_was_typed_into_a_masked_cell(airflow):
+    rules = {"required_approvals": 2, "assigned_users": ["ada", "bob", "cleo"], "allow_exclude": True}
+    rows = [{"id": key, "token": "proposed-1"} for key in "AB"]
+    run = Review(airflow, rows, row_key="id", edit=["token"], **rules)
+    changes = {"A": {"token": "typed-2"}, "B": {"token": "typed-3"}}
+    run.approve("ada", row_changes=changes, excluded_rows={"B": "Unused"})
+    page = run.open("bob")
+    assert ("*** → typed-2" in page.text, "proposed-1" in page.text) == (True, False)
+    assert "typed-" not in run.open("rita").text
+    (cell,) = [one for one in page.controls if one.get("value") == "typed-2"]
+    page.enter(cell["name"], "***-4")
+    page = page.press("Approve")
+    assert "hides a secret here" in page.text
+    page.enter(cell["name"], "typed-4")
+    page.press("Approve").press("Approve")
+    run.open("cleo").press("Approve").press("Approve")
+    assert run.paid == [[{"id": "A", "token": "typed-4"}]]
 
 
 @pytest.mark.full

@@ -140,3 +140,20 @@ def test_typed_asterisks_are_text(driver, is_text, edits):
         mask_values = build_form_masker(redact_on_server, state.question.form, state)
         assert (approval.shown, mask_values({name: "1111-2222"})) == ({name: text}, {name: "1111-2222"})
     assert (approval.approve("last").recorded, approval.released) == ({name: "1111-2222"}, result)
+
+
+def test_a_changed_cell_cannot_keep_its_mask(driver):
+    """Asterisks are text in the cells that hide nothing."""
+    url = f"sftp://pay:{SECRET}@old-host"
+
+    def propose():
+        mask_secret(SECRET)
+        return [{"id": "A", "url": url, "card": "****-1"}, {"id": "B", "url": "none", "card": ""}]
+
+    with switch_process(create_process_state()):
+        approval = Approval(driver, propose, row_key="id", edit=True)
+    assert "hides a secret" in approval.approve(row_changes={"A": {"url": "sftp://pay:***@new-host"}}).refusal
+    approval.approve(
+        row_changes={"A": {"url": "sftp://pay:***@old-host", "card": "****-2"}, "B": {"url": "***"}}
+    )
+    assert [(row["url"], row["card"]) for row in approval.released] == [(url, "****-2"), ("***", "")]

@@ -14,7 +14,7 @@ from typing import Any, Literal
 from airflow_handoff._text import shorten_text
 from airflow_handoff.compat.masking import CHANGED_SUFFIX, MASK
 from airflow_handoff.hitl import PATCH_FIELDS
-from airflow_handoff.hitl.fields import FieldType, Formats, rendering, resolve_schema_type
+from airflow_handoff.hitl.fields import CANONICAL, FieldType, Formats, rendering, resolve_schema_type
 from airflow_handoff.hitl.fields.base import to_text
 from airflow_handoff.hitl.fields.columns import fit_to_column
 from airflow_handoff.hitl.fields.display import get_default_values
@@ -30,6 +30,10 @@ CHANGES, EXCLUDED = PATCH_FIELDS
 MAX_REASON_CHARS = 500
 #: Joins the values of several key columns. The task checks that the resulting keys are unique.
 KEY_SEPARATOR = " / "
+_KEPT_MASK_ERROR = (
+    f"{MASK} hides a secret here, and the next task would get the asterisks instead. Enter the complete "
+    "value, or leave the cell unchanged"
+)
 Row = Mapping[str, Any]
 Difference = Literal["changed", "added", "removed"]
 
@@ -142,6 +146,16 @@ class Review:
             return self.released[key]
         return {**self.proposed[key], **(cells or {})}
 
+    def find_masked_corrections(self, patch: Patch) -> dict[str, Row]:
+        """Return the cells of the request's *patch* that the task has masked in the released rows."""
+        masked: dict[str, Row] = {}
+        for key, cells in patch.changes.items():
+            stored_cells = self.patch.changes.get(key, {})
+            is_released = key in self.released and key not in self.patch.excluded
+            if is_released and cells != stored_cells and _are_stored_cells(cells, stored_cells):
+                masked[key] = {name: cell for name, cell in cells.items() if cell != stored_cells[name]}
+        return masked
+
     def classify_difference(self, key: str) -> Difference | None:
         """Return how a proposed row differs from ``before``."""
         if self.before is None:
@@ -176,10 +190,14 @@ class Review:
                 keys.append(key)
         return keys
 
-    def build_cell_field(self, key: str, column: str) -> FormField:
-        """Return the definition of a cell, with its proposed value as the default."""
-        value = self.proposed[key].get(column)
-        return FormField(column, dict(self.columns[column].schema), has_default=True, value=value)
+    def list_cell_errors(self, key: str, column: str, value: Any, formats: Formats = CANONICAL) -> list[str]:
+        """Return why a cell cannot have this value."""
+        proposed = self.proposed[key].get(column)
+        is_masked = column in self.table.hidden and MASK in to_text(proposed)
+        if is_masked and value != proposed and MASK in to_text(value):
+            return [_KEPT_MASK_ERROR]
+        cell = FormField(column, dict(self.columns[column].schema), has_default=True, value=proposed)
+        return [message for _, message in find_input_errors(cell, value, formats)]
 
     def validate_patch(self, values: Mapping[str, Any]) -> tuple[Patch, list[str]]:
         """Return the patch in form values without the cells that equal the proposal, and its errors."""
@@ -227,8 +245,8 @@ class Review:
             )
         if isinstance(value, Mapping | list | tuple):
             return f"column {column!r} must have a single value"
-        errors = find_input_errors(self.build_cell_field(key, column), value)
-        return next((f"column {column!r}: {message}" for _, message in errors), None)
+        errors = self.list_cell_errors(key, column, value)
+        return next((f"column {column!r}: {message}" for message in errors), None)
 
     def _find_exclusion_problem(self, key: str, reason: object) -> str | None:
         if not self.table.allow_exclude:

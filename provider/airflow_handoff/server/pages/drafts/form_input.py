@@ -45,6 +45,7 @@ class FormInput:
     """A user's input, moved to the request's current question if that has changed.
 
     :param table: The table's rows, unless the request has none or they are missing.
+    :param shows_typed_secrets: Whether the table shows what approvers have typed into masked cells.
     :param is_current: Whether the user has seen the current question.
     :param is_kept: Whether the input in *form* belongs to it, or to an earlier version of its values.
     :param conflicts: The changes that could not be kept.
@@ -54,6 +55,7 @@ class FormInput:
     request: StoredRequest
     form: Form
     table: index.TableIndex | None
+    shows_typed_secrets: bool
     form_data: forms.FormData = field(default_factory=forms.FormData)
     draft: Draft = field(default_factory=Draft)
     is_current: bool = True
@@ -62,16 +64,26 @@ class FormInput:
     repeated_exclusions: int = 0
 
     @classmethod
-    def from_request(cls, request: StoredRequest, formats: Formats) -> FormInput:
+    def from_request(
+        cls, request: StoredRequest, formats: Formats, *, shows_typed_secrets: bool
+    ) -> FormInput:
         """Return the untouched form of a request."""
         shown_table = request.state.table if request.state else None
         table = index.load_table(request.record, shown_table) if shown_table else None
-        return cls(request, Form(_get_editable_fields(request, request.question), formats), table)
+        form = Form(_get_editable_fields(request, request.question), formats)
+        user_input = cls(request, form, table, shows_typed_secrets)
+        if table and shows_typed_secrets:
+            user_input.table = index.reveal_corrections(table, user_input.current_patch)
+        return user_input
 
     @classmethod
-    def from_form_data(cls, request: StoredRequest, form_data: forms.FormData) -> FormInput:
+    def from_form_data(
+        cls, request: StoredRequest, form_data: forms.FormData, *, shows_typed_secrets: bool
+    ) -> FormInput:
         """Read a submitted form."""
-        user_input = cls.from_request(request, read_submitted_formats(form_data))
+        user_input = cls.from_request(
+            request, read_submitted_formats(form_data), shows_typed_secrets=shows_typed_secrets
+        )
         if form_data.get("go") == "discard":
             user_input.form_data = forms.FormData(selection.list_selection_fields(form_data))
             return user_input
@@ -79,11 +91,13 @@ class FormInput:
         return user_input
 
     @classmethod
-    def from_browser_draft(cls, request: StoredRequest, browser_draft: BrowserDraft) -> FormInput:
+    def from_browser_draft(
+        cls, request: StoredRequest, browser_draft: BrowserDraft, *, shows_typed_secrets: bool
+    ) -> FormInput:
         """Read the changes that a browser has kept, as if the page on which they were made was submitted."""
         origin = forms.FormData(browser_draft.model_dump(include={"ti_id", "digest", "locale", "zone"}))
         formats = read_submitted_formats(origin)
-        user_input = cls.from_request(request, formats)
+        user_input = cls.from_request(request, formats, shows_typed_secrets=shows_typed_secrets)
         displayed_question = None
         if browser_draft.ti_id == request.record.ti_id:
             displayed_question = _find_displayed_question(request, origin)
@@ -106,7 +120,7 @@ class FormInput:
             draft = Draft.from_browser_draft(
                 browser_draft,
                 user_input.review,
-                Patch.from_form_values(display.get_default_values(displayed_question.form)),
+                user_input._read_patch(displayed_question),
                 formats,
             )
         user_input._merge_input(forms.FormData([*origin.multi_items(), *pairs]), draft, is_trusted=False)
@@ -135,10 +149,7 @@ class FormInput:
             else:
                 self.conflicts += self.form.copy_edits(form)
         if self.review is not None and not (self.is_current and is_trusted):
-            displayed_values = {}
-            if displayed_question:
-                displayed_values = display.get_default_values(displayed_question.form)
-            earlier_patch = Patch.from_form_values(displayed_values)
+            earlier_patch = self._read_patch(displayed_question) if displayed_question else Patch()
             self.repeated_exclusions = draft.drop_repeated_exclusions(self.current_patch)
             self.conflicts += draft.drop_conflicts(self.review, earlier_patch, self.current_patch, formats)
 
@@ -181,10 +192,16 @@ class FormInput:
         """The table and its rules."""
         return self.table.review if self.table else None
 
-    @property
+    @functools.cached_property
     def current_patch(self) -> Patch:
         """The patch of the request, without the draft."""
-        return Patch.from_form_values(display.get_default_values(self.request.question.form))
+        return self._read_patch(self.request.question)
+
+    def _read_patch(self, question: Question) -> Patch:
+        patch = Patch.from_form_values(display.get_default_values(question.form))
+        if self.shows_typed_secrets or not patch.changes:
+            return patch
+        return Patch.from_form_values(self.request.build_masker()(patch.to_form_values()))
 
     @functools.cached_property
     def draft_result(self) -> DraftResult:
@@ -285,7 +302,7 @@ def build_submission(
     """
     current_request = request.copy_with_vote_counted()
     require_answerable(current_request)
-    user_input = FormInput.from_form_data(current_request, form_data)
+    user_input = FormInput.from_form_data(current_request, form_data, shows_typed_secrets=True)
     if not user_input.is_current and (current_request.question.form or user_input.review):
         raise build_outdated_error(current_request)  # The controls belong to other fields or rows.
     if not user_input.is_valid:

@@ -14,7 +14,6 @@ from airflow_handoff._text import capitalize_first
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.presentation.text import reveal_invisible
 from airflow_handoff.hitl.tables.review import Patch, Review
-from airflow_handoff.hitl.values import find_input_errors
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.drafts.browser_storage import BrowserDraft
@@ -301,12 +300,7 @@ class Draft:
                 )
                 control.texts = texts
                 value = control.parse_value()
-                messages = control.errors
-                if not messages:
-                    messages = [
-                        text
-                        for _, text in find_input_errors(review.build_cell_field(key, column), value, formats)
-                    ]
+                messages = control.errors or review.list_cell_errors(key, column, value, formats)
                 if messages:
                     errors[key, column] = capitalize_first(messages[0])
                 else:

@@ -46,7 +46,7 @@ def _load_displayed_rows(
 ) -> tuple[index.PatchedRows, set[str]]:
     """Return the rows as the page shows them, and the keys of those with unsent changes."""
     if files.table and request.is_open:
-        user_input = FormInput.from_form_data(request, form_data)
+        user_input = FormInput.from_form_data(request, form_data, shows_typed_secrets=False)
         if user_input.table:
             return index.PatchedRows(user_input.table, user_input.draft_result.patch), user_input.draft.keys
     elif files.table and (table := index.load_table(request.record, files.table)):

@@ -377,18 +377,21 @@ def _build_input_content(
     """Return the form and the table with the user's input, or the summary of it."""
     request = page["request"]
     owner = browser_storage.build_storage_key(request.record, user)
+    can_answer = not page["read_only"]
     if form_data and form_data.get("go") == "restore":
-        user_input, section = _restore_browser_draft(request, formats, form_data, owner)
+        user_input, section = _restore_browser_draft(
+            request, formats, form_data, owner, can_answer=can_answer
+        )
     elif form_data:
-        user_input = FormInput.from_form_data(request, form_data)
+        user_input = FormInput.from_form_data(request, form_data, shows_typed_secrets=can_answer)
         section = _build_input_notice(user_input, error) | actions.perform_bulk_action(
             user_input, read_only=page["read_only"]
         )
     elif error:
-        user_input = FormInput.from_request(request, formats)
+        user_input = FormInput.from_request(request, formats, shows_typed_secrets=can_answer)
         section = _build_input_notice(user_input, error)
     else:
-        user_input = FormInput.from_request(request, formats)
+        user_input = FormInput.from_request(request, formats, shows_typed_secrets=can_answer)
         section = _restore_refused_answer(request, user, user_input)
     section.setdefault("comment", user_input.form_data.get("comment", ""))
     if not user_input.is_current:
@@ -420,15 +423,19 @@ def _build_input_content(
 
 
 def _restore_browser_draft(
-    request: StoredRequest, formats: Formats, form_data: forms.FormData, owner: str
+    request: StoredRequest, formats: Formats, form_data: forms.FormData, owner: str, *, can_answer: bool
 ) -> tuple[FormInput, dict[str, Any]]:
     """Return the input that the browser has kept, and its announcement."""
     try:
         user_input = FormInput.from_browser_draft(
-            request, browser_storage.BrowserDraft.parse(form_data.get("saved", ""), owner)
+            request,
+            browser_storage.BrowserDraft.parse(form_data.get("saved", ""), owner),
+            shows_typed_secrets=can_answer,
         )
     except ApiError as error:
-        return FormInput.from_request(request, formats), {"notice": {"kind": "bad", "title": error.detail}}
+        return FormInput.from_request(request, formats, shows_typed_secrets=can_answer), {
+            "notice": {"kind": "bad", "title": error.detail}
+        }
     return user_input, actions.build_restore_notice(user_input)
 
 

@@ -15,7 +15,6 @@ from airflow_handoff.hitl.fields.base import Choice, dump_sorted_json
 from airflow_handoff.hitl.fields.numbers import format_count, format_row_count
 from airflow_handoff.hitl.question import MAX_INPUT_BYTES
 from airflow_handoff.hitl.tables.review import MAX_REASON_CHARS, Patch, Review
-from airflow_handoff.hitl.values import find_input_errors
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.drafts.table_draft import Draft, create_cell_control, is_editable
 from airflow_handoff.server.pages.request.controls import Control
@@ -196,12 +195,7 @@ class BulkEditor:
             value = control.parse_value()
             errors = control.errors
             if not errors and dump_sorted_json(value) not in valid_values:
-                errors = [
-                    text
-                    for _, text in find_input_errors(
-                        review.build_cell_field(key, column), value, self.formats
-                    )
-                ]
+                errors = review.list_cell_errors(key, column, value, self.formats)
             if errors:
                 raise BulkActionError(f"{review.labels[column]}: {capitalize_first(errors[0])}.")
             valid_values.add(dump_sorted_json(value))

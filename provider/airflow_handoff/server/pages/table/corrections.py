@@ -33,9 +33,10 @@ def describe_pending_corrections(user_input: FormInput, user: Respondent) -> dic
             *authors.list_reverted_corrections(state, review),
             *authors.list_table_corrections(state, review),
         ]
-        masked_corrections = [mask_correction(correction, mask_values) for correction in table_corrections]
+        if not user_input.shows_typed_secrets:
+            table_corrections = [mask_correction(correction, mask_values) for correction in table_corrections]
         groups = group_changes(
-            masked_corrections, PatchedRows(user_input.table, user_input.current_patch), formats
+            table_corrections, PatchedRows(user_input.table, user_input.current_patch), formats
         )
     voters = (vote.respondent for vote in state.earlier if vote.respondent)
     own_names = {voter.name for voter in voters if voter.is_same_as(user)}

@@ -13,7 +13,7 @@ from datetime import timezone
 from typing import Any, Literal, TypeVar
 
 from airflow_handoff._store.records import RequestRecord
-from airflow_handoff.hitl.fields.base import Choice
+from airflow_handoff.hitl.fields.base import Choice, dump_sorted_json
 from airflow_handoff.hitl.fields.numbers import Number
 from airflow_handoff.hitl.fields.temporal import Date, DateTime
 from airflow_handoff.hitl.files import MB
@@ -54,6 +54,24 @@ def load_table(record: RequestRecord, table: ShownTable) -> TableIndex | None:
         index = TableIndex(review, sum(file.size for file in files_by_hash.values()))
         _tables.put(cache_key, index, index.size)
     return index
+
+
+def reveal_corrections(index: TableIndex, patch: Patch) -> TableIndex:
+    """Return the table for users who can answer. They see what approvers have typed into masked cells."""
+    review = index.review
+    typed_cells = review.find_masked_corrections(patch)
+    if not typed_cells:
+        return index
+    cache_key = review.table.model_dump_json() + dump_sorted_json(typed_cells)
+    revealed = _tables.get(cache_key)
+    if revealed is None:
+        rows = {key: {**review.released[key], **cells} for key, cells in typed_cells.items()}
+        changes = {**review.patch.changes, **{key: patch.changes[key] for key in typed_cells}}
+        typed_patch = replace(review.patch, changes=changes)
+        typed_review = replace(review, released={**review.released, **rows}, patch=typed_patch)
+        revealed = TableIndex(typed_review, index.size)
+        _tables.put(cache_key, revealed, index.size)
+    return revealed
 
 
 class TableIndex:
