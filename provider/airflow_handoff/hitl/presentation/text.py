@@ -13,6 +13,7 @@ _SYNTAX = re.compile(r"(?<=[^\W_])_+(?=[^\W_])|([\\`*_\[\]<>~|$]|&(?! )|:(?=//)|
 _SPACE_SYMBOL = "\u2423"
 _TAB_SYMBOL = "\u21e5"
 _NEWLINE_SYMBOL = "\u21b5"
+_SYMBOLS = {" ": _SPACE_SYMBOL, "\t": _TAB_SYMBOL, "\n": _NEWLINE_SYMBOL}
 #: Printable characters that are drawn as nothing, and those that could be taken for a marker.
 _UNCLEAR = re.compile(
     "[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\ufe00-\ufe0f\uffa0\U000e0100-\U000e01ef"
@@ -20,6 +21,10 @@ _UNCLEAR = re.compile(
 )
 #: One ideographic space between words, as in a Japanese name. Next to ASCII alone, it may imitate a space.
 _WORD_SPACE = re.compile(r"(?<=[^\s!-~])\u3000(?=\S)|(?<=\S)\u3000(?=[^\s!-~])")
+#: The lookbehind makes it try each run once. Otherwise, the search takes quadratic time.
+TRAILING_SPACES = r" (?<!  ) *(?=\n|\Z)"
+#: The spaces that are lost in a single line of HTML or Markdown.
+COLLAPSED_SPACES = r"  +|\A | \Z"
 _ACCENTS = re.compile("[\u0300-\u036f]")
 #: Letters that Unicode does not split into a base letter and an accent.
 _PLAIN_LETTERS = str.maketrans({"ø": "o", "ł": "l", "đ": "d", "\u0131": "i", "æ": "ae", "œ": "oe"})
@@ -36,36 +41,41 @@ def _escape_match(match: re.Match[str]) -> str:
     return match[0]  # Underscores inside a word.
 
 
+def is_invisible(char: str) -> bool:
+    """Return whether a character cannot be seen, or could be taken for a symbol."""
+    return not char.isprintable() or bool(_UNCLEAR.match(char))
+
+
+def is_word_space(text: str, index: int) -> bool:
+    """Return whether an ideographic space separates two words at this position."""
+    return bool(_WORD_SPACE.match(text, index))
+
+
+def spell_out_char(char: str) -> str:
+    """Return the symbol or the code point that stands for a character."""
+    return _SYMBOLS.get(char) or f"[U+{ord(char):04X}]"
+
+
 def reveal_invisible(text: str, *, block: bool = False) -> str:
     """Replace what a reader cannot see with a symbol or a code point. Different texts stay different.
 
     :param block: Whether line breaks and indentation will be preserved.
     """
 
-    def spell_out_char(match: re.Match[str]) -> str:
+    def reveal_char(match: re.Match[str]) -> str:
         char = match[0]
-        if char == "\u3000" and _WORD_SPACE.match(match.string, match.start()):
-            return char
-        is_clear = char != "[" and char.isprintable() and not _UNCLEAR.match(char)
-        return char if is_clear else f"[U+{ord(char):04X}]"
+        is_hidden = is_invisible(char) and not is_word_space(match.string, match.start())
+        return spell_out_char(char) if is_hidden or char == "[" else char
 
-    text = re.sub(r"[^\t\n -~]|\[(?=U\+)", spell_out_char, text).replace("\t", _TAB_SYMBOL)
+    text = re.sub(r"[^\n -~]|\[(?=U\+)", reveal_char, text)
     body = text.strip("\n") if block else text.replace("\n", _NEWLINE_SYMBOL)
-    # Match every run once. Searching for trailing spaces directly takes quadratic time.
-    body = re.sub(" +", lambda match: _reveal_spaces(match, block), body)
+    spaces = TRAILING_SPACES if block else COLLAPSED_SPACES
+    body = re.sub(spaces, lambda run: _SPACE_SYMBOL * len(run[0]), body)
     if not block:
         return body
     leading_newlines = len(text) - len(text.lstrip("\n"))
     trailing_newlines = len(text) - len(body) - leading_newlines
     return f"{_NEWLINE_SYMBOL * leading_newlines}{body}{_NEWLINE_SYMBOL * trailing_newlines}"
-
-
-def _reveal_spaces(match: re.Match[str], block: bool) -> str:
-    is_trailing = match.string[match.end() : match.end() + 1] in ("", "\n")
-    is_collapsed = not block and (match.start() == 0 or len(match[0]) > 1)
-    if is_trailing or is_collapsed:
-        return _SPACE_SYMBOL * len(match[0])
-    return match[0]
 
 
 def truncate_at_word(text: str, max_chars: int) -> str:

@@ -14,6 +14,7 @@ from airflow_handoff.hitl.fields.base import FieldType, Formats, Path
 from airflow_handoff.hitl.fields.containers import ListType, Record
 from airflow_handoff.hitl.fields.schema import resolve_field_type, resolve_schema_type
 from airflow_handoff.hitl.presentation.text import reveal_invisible, truncate_at_word
+from airflow_handoff.hitl.presentation.text_changes import select_long_texts, summarize_changes
 from airflow_handoff.hitl.question import FormField, Vote, drop_comment
 
 Form = Mapping[str, FormField]
@@ -29,12 +30,20 @@ class Change(NamedTuple):
 
     :param before: Empty if *after* describes what happened to a whole row.
     :param path: The key of a table's row, or the location of the value in the form.
+    :param texts: The old and the new text of a long value, of which only the changed passages are shown.
     """
 
     label: str
     before: str
     after: str
     path: Path = ()
+    texts: tuple[str, str] | None = None
+
+    def format_summary(self) -> str:
+        """Like ``str()``, but quote only the changed passages of a long value."""
+        if self.texts is None:
+            return str(self)
+        return f"{self.label}: {summarize_changes(*self.texts)}"
 
     def __str__(self) -> str:
         if not self.before:
@@ -109,7 +118,9 @@ class Correction:
                 text = f"removed: {self._format_value(self.before, formats)}"
             case _:
                 before = self._format_value(self.before, formats)
-                return Change(self.label, before, self._format_value(self.after, formats), self.path)
+                after = self._format_value(self.after, formats)
+                texts = select_compared_texts(self.kind, self.before, self.after)
+                return Change(self.label, before, after, self.path, texts)
         return Change(self.label, before="", after=text, path=self.path)
 
     def _format_value(self, value: Any, formats: Formats) -> str:
@@ -117,6 +128,12 @@ class Correction:
             return rendering.format_cell(self.kind, value, formats)
         text = self.kind.format_for_display(value, formats)
         return reveal_invisible(text, block=True) if text == value else text
+
+
+def select_compared_texts(kind: FieldType, old: object, new: object) -> tuple[str, str] | None:
+    """Return the texts of a long value, unless users know it by the labels of its choices."""
+    item_type = kind.item_type if isinstance(kind, ListType) else kind
+    return None if item_type.control == "choice" else select_long_texts(old, new)
 
 
 def build_form_type(form: Form) -> Record:

@@ -16,7 +16,9 @@ from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.delivery.links import build_request_query
 from airflow_handoff.hitl.fields.numbers import format_count
 from airflow_handoff.hitl.fields.temporal import format_datetime
+from airflow_handoff.hitl.presentation.addresses import is_web_address
 from airflow_handoff.hitl.presentation.markdown import MAX_CHARS, render_html
+from airflow_handoff.hitl.presentation.text_changes import mark_changes
 from airflow_handoff.server.pages.localization import (
     format_deadline,
     format_recent_time,
@@ -51,6 +53,7 @@ def _get_jinja_environment() -> jinja2.Environment:
         number=_format_count,
         markdown=render_markdown,
     )
+    environment.tests.update(web_address=is_web_address)
     return environment
 
 
@@ -73,7 +76,9 @@ def build_page_query(record: RequestRecord) -> str:
 
 def render_template(template: str, **values: object) -> str:
     """Render a template."""
-    return _get_jinja_environment().get_template(template).render(values)
+    # A page can show one change in several places.
+    context = {**values, "mark_changes": functools.cache(mark_changes)}
+    return _get_jinja_environment().get_template(template).render(context)
 
 
 def render_page(request: Request, template: str, status: int = 200, **values: object) -> HTMLResponse:
