@@ -70,6 +70,17 @@ class LastOpening(TypedDict):
     shown: dict[str, Any] | None
 
 
+class StoredDrafts(TypedDict):
+    """The drafts of one round since the last clear."""
+
+    #: Oldest first. ``None`` stands for one that cannot be decrypted.
+    contents: list[str | None]
+    #: False if Airflow has no Fernet key and ``audit_snapshots`` is off.
+    may_store: bool
+    #: The size of the largest content that fits into an entry.
+    max_bytes: int
+
+
 def fetch_last_opening(ti: Any) -> LastOpening | None:
     """Describe what the task asked last, or return ``None`` if that is unknown."""
     reply: LastOpening | None = comms.pull_from_database(ti, Call.LAST_OPENING)
@@ -196,6 +207,18 @@ def record_once_result(ti: Any, name: str, value: Any) -> None:
     # Airflow also stores the XCom, which a database may refuse. API servers before 0.8 cannot read the text.
     is_storable = not find_json_problems(entry)
     comms.push_to_database(ti, XCom.ONCE, entry if is_storable else json.dumps(entry))
+
+
+def fetch_drafts(ti: Any, retries: int | None, round_number: int) -> StoredDrafts | None:
+    """Return the stored drafts of a round, or ``None`` if the API server keeps no drafts."""
+    argument = encode_json([find_last_cleared_try(ti, retries), round_number])
+    reply: StoredDrafts | None = comms.pull_from_database(ti, Call.DRAFTS + argument)
+    return reply
+
+
+def record_draft(ti: Any, round_number: int, content: str) -> None:
+    """Store a draft in the audit log. Without the plugin, this would leave it in an XCom."""
+    comms.push_to_database(ti, XCom.DRAFT, {"round": round_number, "content": content})
 
 
 def fetch_reassignments(ti: Any) -> list[Any]:

@@ -56,16 +56,17 @@ def choose_call(
 
     A function that can be called with only the context always is, as in ``lambda context, limit=100: ...``.
     """
-    if _can_bind(function, None):
+    if can_bind(function, None):
         return "context"
-    if has_result and _can_bind(function, None, None):
+    if has_result and can_bind(function, None, None):
         return "positional"
-    if has_result and _can_bind(function, None, result=None):
+    if has_result and can_bind(function, None, result=None):
         return "keyword"
     return None
 
 
-def _can_bind(function: Callable[..., object], *args: object, **kwargs: object) -> bool:
+def can_bind(function: Callable[..., object], *args: object, **kwargs: object) -> bool:
+    """Return whether *function* can be called with these arguments."""
     try:
         # A decorator may supply some of the arguments of the function that it wraps.
         inspect.signature(function, follow_wrapped=False).bind(*args, **kwargs)

@@ -92,6 +92,9 @@ class RequestOperator(Protocol):
     def _create_state(self, runner: RequestRunner, *, is_new_request: bool = False) -> RequestState:
         """Build the first request."""
 
+    def _start_next_round(self, runner: RequestRunner, state: RequestState, verdict: Revised) -> RequestState:
+        """Return the state with the next draft."""
+
     def _apply_revision(self, runner: RequestRunner, state: RequestState, revision: object) -> RequestState:
         """Return the state with the question and result that ``revise`` returned."""
 
@@ -168,11 +171,21 @@ class RequestRunner:
         self._has_fixed_deadline = arguments.parse_due_date(request_args.response_timeout) is not None
         self._question_arguments = request_args
         try:
-            return opening.create_state(request_args, self.context, is_new_request=is_new_request)
+            state = opening.create_state(request_args, self.context, is_new_request=is_new_request)
         except InvalidQuestion as error:
             if names := request_args.enforced_names:  # The Dag's author cannot see these in the Dag.
                 error.args = (f"{error} A cluster policy has set {', '.join(names)} on this task.",)
             raise
+        return self._announce_revisions(state)
+
+    def _announce_revisions(self, state: RequestState) -> RequestState:
+        if "revise" not in self.policy.callables:
+            return state
+        from airflow_handoff._request.revise_call import takes_review
+
+        return transitions.announce_revisions(
+            state, takes_review=takes_review(self.policy.callables["revise"])
+        )
 
     def begin(self) -> Any:
         """Open the request, unless ``approve_if`` or recovered answers already decide it."""
@@ -399,6 +412,7 @@ class RequestRunner:
             deadline = self.arguments.compute_deadline(self.context["ti"].start_date)
             state = transitions.set_deadline(state, deadline)
             state = transitions.record_row_assignees(state, state.question.assigned_users)
+        state = self._announce_revisions(state)  # The Dag or the release may have changed.
         self.task._expose_question(state)
         self.notifications.remember_threads(state)
         self._skip_if_superseded(state)
@@ -669,11 +683,15 @@ class RequestRunner:
         comms.push_to_database(self.context["ti"], keys.XCom.VOTED_ON, state.digest)
 
     def run_revision(self, state: RequestState, verdict: Revised) -> RequestState:
-        """Call ``revise`` and return the state for the next round.
+        """Return the state for the next round, with a stored draft or a new one from ``revise``."""
+        self.log.info("Changes were requested. Starting round %d.", state.round + 1)
+        return self.task._start_next_round(self, state, verdict)
 
-        :raises InvalidQuestion: If it returns an invalid question.
+    def start_round(self, state: RequestState, verdict: Revised, revision: object) -> RequestState:
+        """Return the state that asks about what ``revise`` has returned.
+
+        :raises InvalidQuestion: If that is an invalid question.
         """
-        revision = self.policy.callables["revise"](self.context, verdict.vote.comment)
         revised_fields = revision.said() if isinstance(revision, QuestionChange) else {}
         if "attachments" in revised_fields:
             attachments = uploads.store_attachments(self.context["ti"], revised_fields["attachments"])
@@ -691,7 +709,6 @@ class RequestRunner:
         state = opening.record_masked_values(state, question)
         if revised_state.held is not None:
             state = transitions.adopt_revised_result(state, revised_state, question)
-        self.log.info("Changes were requested. Starting round %d.", state.round)
         return transitions.set_deadline(state, self.arguments.compute_deadline())
 
     def refresh_assignees(self, state: RequestState) -> RequestState:

@@ -20,12 +20,14 @@ from airflow_handoff._results.values import is_frame, to_jsonable
 from airflow_handoff._schema import keys
 from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff._text import abbreviate_names
-from airflow_handoff.compat import comms
+from airflow_handoff.compat import comms, secrets
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import PATCH_FIELDS, digest
 from airflow_handoff.hitl.fields.display import get_default_values
 from airflow_handoff.hitl.files import File
+from airflow_handoff.hitl.presentation.result import mask_body
 from airflow_handoff.hitl.question import Answer
+from airflow_handoff.hitl.shown_masks import ShownMasks
 from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
 from airflow_handoff.hitl.tables import authors
 from airflow_handoff.hitl.tables.review import Review
@@ -109,6 +111,8 @@ class HeldResult:
         self.runner = runner
         self._ti = runner.context["ti"]
         self._has_multiple_outputs = has_multiple_outputs
+        #: What this process has stored last.
+        self.latest_proposal: Proposal | None = None
         #: An answer is checked, shown and released in one process, and reading a large result is slow.
         self._cached_release: tuple[dict[str, Any], Release] | None = None
 
@@ -128,6 +132,7 @@ class HeldResult:
         """
         proposal = Proposal.from_result(result, before, body, self.options)
         self._check_outputs(proposal.result)
+        self.latest_proposal = proposal
         self._cached_release = None
         stored_result = transport.push_and_verify(
             self._ti, keys.XCom.PENDING_RESULT, proposal.result, RESULT_LABEL
@@ -267,6 +272,34 @@ class HeldResult:
         if has_asterisks and shown_result.value != proposed_value:
             shown_result = shown_result.model_copy(update={"proposed_value": proposed_value})
         return state.model_copy(update={"result": shown_result})
+
+    def compute_result(self, state: RequestState, values: Mapping[str, Any]) -> Any:
+        """Return the result with the counted corrections and these form values.
+
+        :raises ResultChanged: If the stored result is not the one that was shown.
+        :raises ValueError: If the values are invalid.
+        """
+        return self._compute_release(state, values).result
+
+    def recover_secrets(self, state: RequestState) -> list[str]:
+        """Return the texts that the process which stored the result has masked in it."""
+        shown_result = state.result
+        if shown_result is None:
+            return []
+        found = ShownMasks(state.question.body, mask_body(state.question.body, shown_result)).secrets
+        has_masked_cells = bool(state.table and state.table.hidden)
+        if not (has_masked_cells or masking.is_masked(shown_result.proposed_value or shown_result.value)):
+            return found
+        try:
+            pending = self._load_pending_result(state)
+        except ResultChanged:
+            return found
+        found += display.recover_masks(pending.result, self.fields, shown_result).secrets
+        if has_masked_cells and pending.table and pending.review:
+            rows = secrets.redact_in_task(list(pending.table.rows.json), shown_result.not_secret)
+            shown_rows = [masking.remove_change_marks(row) for row in pending.review.proposed.values()]
+            found += ShownMasks(rows, shown_rows).secrets
+        return found
 
     def compute_approved_release(self, state: RequestState, answer: Answer) -> Release:
         """Return what an accepted approval releases.

@@ -21,6 +21,14 @@ def mark_as_changed(masked_cell: object) -> str:
     return (masked_cell if isinstance(masked_cell, str) else MASK) + CHANGED_SUFFIX
 
 
+def remove_change_marks(row: Row) -> Row:
+    """Reverse :func:`mark_as_changed` in each cell of a shown row."""
+    return {
+        name: cell.removesuffix(CHANGED_SUFFIX) if isinstance(cell, str) else cell
+        for name, cell in row.items()
+    }
+
+
 def list_hidden_names(value: object, not_secret: Collection[str]) -> list[str]:
     """Return the names, at any depth, because of which a part of *value* was masked."""
     return [

@@ -12,7 +12,6 @@ from airflow_handoff._results.rows import SelectedRow
 from airflow_handoff._results.table import ResultTable
 from airflow_handoff._results.values import build_diff
 from airflow_handoff.compat import secrets
-from airflow_handoff.compat.masking import CHANGED_SUFFIX
 from airflow_handoff.hitl.fields.base import dump_sorted_json
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.shown_masks import ShownMasks
@@ -182,10 +181,7 @@ class PatchedTable:
         masked: Row = secrets.redact_in_task(cells, not_secret)
         if not self.review.table.hidden:
             return masked
-        shown_row = {
-            name: cell.removesuffix(CHANGED_SUFFIX) if isinstance(cell, str) else cell
-            for name, cell in self._get_shown_row(selected).items()
-        }
+        shown_row = masking.remove_change_marks(self._get_shown_row(selected))
         stored_row = secrets.redact_in_task(self._get_stored_row(selected), not_secret)
         return dict(ShownMasks(stored_row, shown_row).mask_value(masked))
 

@@ -238,6 +238,7 @@ class Answer(Decision, Receipt):
 
     :param params_input: The submitted values. Up to 0.8, their secrets were not masked.
     :param encrypted: The real values, if any was masked and Airflow has a Fernet key.
+    :param final: For a rejection before the last round, whether it is final. Otherwise it requests changes.
     :param delegators: The members of groups for whom this assignee's own approval may stand in.
     :param changed: For a vote, the old and new value of each corrected form field.
     :param changes: The corrections, cell by cell. If there are many, they are in *changes_file*.
@@ -251,6 +252,7 @@ class Answer(Decision, Receipt):
     params_input: dict[str, Any] | None = None
     encrypted: str | None = None
     comment: str | None = None
+    final: bool | None = None
     level: int | None = None
     on_behalf_of: User | None = None
     delegators: list[User] = Field(default_factory=list)
@@ -450,6 +452,15 @@ class Once(Details):
     def has_plain_value(self) -> bool:
         """Whether *value* is the result, which may be ``None``."""
         return "value" in self.model_fields_set
+
+
+class Draft(Details):
+    """A task with ``revise`` has a draft for a round. Only its retries read it."""
+
+    event = Event.DRAFT
+
+    round: int
+    encrypted: str | None = None
 
 
 class FilePart(Details):

@@ -44,6 +44,11 @@ TABLE_SUMS = Format("sums of a table", 1)
 UNDELIVERED = Format("record of failed deliveries", 2)
 #: Another field of the state, which only a form with a known secret has. Earlier releases drop it.
 MASKED_FORM = Format("record of masked form values", 1)
+#: Another field of the state, which only a task with ``revise`` has. Earlier releases drop it, and the API
+#: server then offers no final rejection.
+REVISIONS = Format("record of revisions", 1)
+#: What the function or ``revise`` has returned, in an audit log entry of its own.
+DRAFT = Format("stored draft", 1)
 #: Version 2 adds the attempt ID to every entry, and the requester and the question to answers.
 #: The history searches the JSON text, so the spacing of ``json.dumps`` and the key order are part of it:
 #: ``question`` starts with ``subject``, and the text from there to ``responded_at`` is searched.

@@ -31,6 +31,8 @@ class Event:
     INVALID_ANSWER = "handoff_refused"
     UNKNOWN_ASSIGNEE = "handoff_unknown_assignee"
     ONCE = "handoff_once"
+    #: A draft of a task with ``revise``, for its retries.
+    DRAFT = "handoff_draft"
     START_DENIED = "handoff_start_denied"
     #: A user has tried to change an XCom or a state store entry from which Handoff decides.
     EDIT_DENIED = "handoff_edit_denied"
@@ -79,6 +81,8 @@ class XCom:
     RUN_NOTE = "handoff_note"
     #: The plugin copies this to the audit log.
     ONCE = "handoff_once"
+    #: The plugin moves its value to the audit log.
+    DRAFT = "handoff_draft"
 
 
 class Call:
@@ -90,6 +94,7 @@ class Call:
     ANSWERS = "handoff_votes_after_try_"
     DELEGATIONS = "handoff_current_delegations"
     ONCE_RESULTS = "handoff_done_after_try_"
+    DRAFTS = "handoff_drafts_of_"
     UNAVAILABLE_USERS = "handoff_left_among_"
     TASK_OPTIONS = "handoff_execution_timeout"
     TASK_DETAILS = "handoff_task_details"

@@ -177,9 +177,14 @@ def pull_from_database(ti: RuntimeTaskInstanceProtocol, key: str) -> Any:
 
 def round_trip_xcom(value: object) -> Any:
     """Return *value* after an XCom round trip, which can change its type."""
+    return deserialize_xcom(serialize_xcom(value))
+
+
+def deserialize_xcom(serialized: object) -> Any:
+    """Reverse :func:`serialize_xcom`."""
     from airflow.sdk.bases.xcom import BaseXCom
 
-    return BaseXCom.deserialize_value(SimpleNamespace(value=serialize_xcom(value)))
+    return BaseXCom.deserialize_value(SimpleNamespace(value=serialized))
 
 
 def serialize_xcom(value: object) -> Any:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from airflow_handoff.compat.taskflow import TaskDecoratorCollection
     from airflow_handoff.decorators import human, runtime
+    from airflow_handoff.hitl.rounds import Review, ReviewComment
     from airflow_handoff.operators.conversation import AskedAnswer, NotAsking, QuestionsChanged, ask, once
     from airflow_handoff.operators.taskflow import Question
 
@@ -26,7 +27,17 @@ if TYPE_CHECKING:
 
     task: _Decorators
 
-__all__ = ["AskedAnswer", "NotAsking", "Question", "QuestionsChanged", "ask", "once", "task"]
+__all__ = [
+    "AskedAnswer",
+    "NotAsking",
+    "Question",
+    "QuestionsChanged",
+    "Review",
+    "ReviewComment",
+    "ask",
+    "once",
+    "task",
+]
 
 
 def __getattr__(name: str) -> Any:
@@ -34,6 +45,10 @@ def __getattr__(name: str) -> Any:
         from airflow_handoff.operators.taskflow import Question
 
         return Question
+    if name in ("Review", "ReviewComment"):
+        from airflow_handoff.hitl import rounds
+
+        return getattr(rounds, name)
     if name == "task":
         from airflow.sdk import task
 

@@ -28,5 +28,5 @@ UserResolver: TypeAlias = "Callable[[str, str], Users] | Mapping[str, Users] | s
 Condition: TypeAlias = "Callable[[Context], object] | Callable[[Context, Any], object] | bool | Text"
 #: Maps file names to their content, or to a path object.
 Attachments: TypeAlias = "Mapping[str, bytes | Text | os.PathLike[str] | ObjectStoragePath] | XComArg"
-#: Takes the context and the comment of the rejection, and returns a ``Question``.
-Revise: TypeAlias = "Callable[[Context, Any], object]"
+#: Takes the context, the comment of the rejection and optionally the ``Review``. Returns a ``Question``.
+Revise: TypeAlias = "Callable[[Context, Any], object] | Callable[[Context, Any, Any], object]"

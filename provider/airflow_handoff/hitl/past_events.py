@@ -12,7 +12,7 @@ from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any, Literal
 
 from airflow_handoff.hitl.digest import V2_PREFIX
-from airflow_handoff.hitl.question import COMMENT, REJECT, Answer, Respondent
+from airflow_handoff.hitl.question import COMMENT, FINAL_KEY, REJECT, Answer, Respondent
 from airflow_handoff.hitl.state import Delegation, RequestState
 from airflow_handoff.hitl.validation import Accepted
 from airflow_handoff.hitl.verdict import Counted, evaluate_event
@@ -99,6 +99,8 @@ class PastEvent:
         params_input = dict(answer.params_input)
         if answer.comment is not None:
             params_input[COMMENT] = answer.comment
+        if answer.final:
+            params_input[FINAL_KEY] = True
         return {
             "chosen_options": list(answer.chosen_options),
             "params_input": params_input,

@@ -99,7 +99,7 @@ class ApprovalPolicy(_StableRepr):
     :param on_reject: The action on rejection: ``"skip"``, ``"fail"``, ``"branch:<task_id>"``, or
         ``"continue"`` to skip nothing, which ``@task.approval`` does not support.
     :param revise: A callable ``(context, comment) -> Question``. If set, a rejection starts a new round with
-        the revised question.
+        the revised question. If it requires a third argument, it also gets the ``Review``.
     :param max_rounds: The maximum number of rounds, including the first.
     :param comment: Whether a comment is ``"optional"``, ``"required"`` or ``"required_on_reject"``.
     :param reminder_notifiers: Notifiers for reminders. Defaults to the request's notifiers.

@@ -19,6 +19,7 @@ from pydantic import (
 from airflow_handoff.hitl.digest import hash_question, matches_question
 from airflow_handoff.hitl.question_parts import (
     COMMENT,
+    FINAL_KEY,
     FORBIDDEN_FIELDS,
     LARGEST_INTEGER,
     MAX_COMMENT_CHARS,
@@ -40,6 +41,7 @@ __all__ = [
     "APPROVE",
     "APPROVED_OUTCOMES",
     "COMMENT",
+    "FINAL_KEY",
     "FORBIDDEN_FIELDS",
     "LARGEST_INTEGER",
     "MAX_COMMENT_CHARS",
@@ -142,6 +144,7 @@ class Answer(BaseModel):
     :param params_input: The form values.
     :param respondent: The user who answered, or ``None`` if defaults were applied on timeout.
     :param channel: How the answer was submitted, for example ``page`` or ``cli``.
+    :param final: Whether it is a rejection that declines the remaining rounds of ``revise``.
     :param timedout: Whether the request timed out. This and the following fields are set only in task
         results.
     :param outcome: For example ``approved``, ``rejected`` or ``timed_out``.
@@ -158,12 +161,24 @@ class Answer(BaseModel):
     responded_at: datetime | None = None
     comment: str | None = None
     channel: str | None = Field(None, validation_alias=AliasChoices("channel", "door"))
+    final: bool = False
     # Result-only fields are not stored with an answer.
     timedout: bool = Field(default=False, exclude=True)
     outcome: str | None = Field(default=None, exclude=True)
     code: str | None = Field(default=None, exclude=True)
     digest: str | None = Field(default=None, exclude=True)
     votes: tuple[Vote, ...] = Field(default=(), exclude=True)
+
+    @model_serializer(mode="wrap")
+    def _omit_unused_fields(self, serialize: SerializerFunctionWrapHandler):  # type: ignore[no-untyped-def]
+        """Keep other answers as earlier releases wrote them. A return type would replace the JSON Schema."""
+        fields = serialize(self)
+        for name in self._list_unused_fields():
+            fields.pop(name, None)
+        return fields
+
+    def _list_unused_fields(self) -> tuple[str, ...]:
+        return () if self.final else ("final",)
 
     @property
     def door(self) -> str | None:
@@ -183,7 +198,8 @@ class Vote(Answer):
 
     :param level: The escalation level when the vote was cast, starting at 0.
     :param on_behalf_of: The delegator, if the respondent voted as a delegate.
-    :param changed: The fields that the approver corrected, as ``{name: (old, new)}``.
+    :param changed: The fields that the approver corrected, as ``{name: (old, new)}``. A rejection has
+        the edits that ``revise`` gets.
     :param delegators: The assignees whose slot in a group this approval by another assignee may fill instead.
     :param stands_in_for: The one of them whose slot it has filled, once the request is approved.
     """
@@ -194,14 +210,9 @@ class Vote(Answer):
     delegators: tuple[Respondent, ...] = ()
     stands_in_for: Respondent | None = None
 
-    @model_serializer(mode="wrap")
-    def _omit_unused_fields(self, serialize: SerializerFunctionWrapHandler):  # type: ignore[no-untyped-def]
-        """Keep other votes as earlier releases wrote them. A return type would replace the JSON Schema."""
-        fields = serialize(self)
-        if not self.delegators:
-            fields.pop("delegators", None)
-            fields.pop("stands_in_for", None)
-        return fields
+    def _list_unused_fields(self) -> tuple[str, ...]:
+        names = super()._list_unused_fields()
+        return names if self.delegators else (*names, "delegators", "stands_in_for")
 
     @property
     def represented(self) -> Respondent | None:

@@ -22,8 +22,10 @@ SERIALIZATION_KEYS = frozenset(
 COMMENT = "comment"
 SEEN_KEY = "handoff:seen"
 RESUMES_KEY = "handoff:resumes"
+#: Sent with the form fields of a rejection that must not start another round.
+FINAL_KEY = "handoff:final"
 #: Names that no form field can have, because the Airflow UI and Handoff's endpoints use them.
-FORBIDDEN_FIELDS = frozenset({"_options", SEEN_KEY, RESUMES_KEY})
+FORBIDDEN_FIELDS = frozenset({"_options", SEEN_KEY, RESUMES_KEY, FINAL_KEY})
 MAX_COMMENT_CHARS = 4_096
 MAX_DEPTH = 32
 #: The integer range of MessagePack. A larger number in an answer crashes Airflow's supervisor.

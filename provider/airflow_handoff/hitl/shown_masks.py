@@ -25,12 +25,12 @@ class ShownMasks:
         secrets = {
             secret for text, shown_text in masked.items() for secret in _find_secrets(text, shown_text)
         }
-        self._secrets = sorted(secrets - {""}, key=lambda secret: (-len(secret), secret))
+        self.secrets = sorted(secrets - {""}, key=lambda secret: (-len(secret), secret))
         self._shown_by_text = {text: text for text, shown_text in pairs if shown_text == text} | masked
 
     def mask_value(self, value: Any) -> Any:
         """Mask these secrets wherever they are, because a model can move them or build new text from them."""
-        if not self._secrets:
+        if not self.secrets:
             return value
         if isinstance(value, Mapping):
             return {key: self.mask_value(item) for key, item in value.items()}
@@ -40,7 +40,7 @@ class ShownMasks:
             return value
         if value in self._shown_by_text:
             return self._shown_by_text[value]
-        for secret in self._secrets:
+        for secret in self.secrets:
             value = value.replace(secret, MASK)
         return value
 

@@ -298,6 +298,26 @@ class ShownResult(_FrozenModel):
         return bool(self.edited or (self.table and (self.table.editable or self.table.allow_exclude)))
 
 
+class Revisions(_FrozenModel):
+    """What a task with ``revise`` announces. A task that writes this record accepts final rejections.
+
+    :param takes_review: Whether ``revise`` gets the edits of the deciding rejection.
+    :param previous_body: The body of the previous round, unless it only presented the result.
+    :param previous_result: The masked :attr:`ShownResult.value` at the end of the previous round.
+    """
+
+    version: int = formats.REVISIONS.version
+    takes_review: bool = False
+    previous_body: str | None = None
+    previous_result: str | None = None
+
+    @model_validator(mode="before")
+    @classmethod
+    def _check_version(cls, value: Any) -> Any:
+        formats.REVISIONS.check_version(value)
+        return value
+
+
 class RequestState(_FrozenModel):
     """The state of a request while its task is suspended.
 
@@ -310,6 +330,7 @@ class RequestState(_FrozenModel):
     :param reminded_at: When each reminder was sent. Only the timeline reads it.
     :param wakes_at: The latest time at which a timer resumes the task.
     :param round: The revision round, starting at 1.
+    :param revisions: Set only if the task has ``revise``. The digest does not cover it.
     :param earlier: Votes on earlier versions of the question.
     :param reassignments: Reassignments, which apply only to this task's requests.
     :param held: The digest of the result pending approval, if that is stored elsewhere.
@@ -356,6 +377,7 @@ class RequestState(_FrozenModel):
     reminded_at: tuple[datetime, ...] = ()
     wakes_at: datetime | None = None
     round: int = 1
+    revisions: Revisions | None = None
     earlier: tuple[Vote, ...] = ()
     delegations: tuple[Delegation, ...] = ()
     reassignments: Annotated[tuple[Delegation, ...], Field(alias="handed")] = ()
@@ -400,6 +422,16 @@ class RequestState(_FrozenModel):
         return (*self.attachments, *self.table.files)
 
     @property
+    def rounds_left(self) -> int:
+        """How many more rounds a rejection can start."""
+        return max(self.policy.max_rounds - self.round, 0) if self.policy else 0
+
+    @property
+    def offers_final_rejection(self) -> bool:
+        """Whether a user can choose between requesting changes and rejecting."""
+        return self.revisions is not None and self.rounds_left > 0
+
+    @property
     def stage(self) -> tuple[int, ...]:
         """The counters that tell the messages about one question apart. The first is the round."""
         return (self.round, self.level, self.reminders, len(self.refused), len(self.earlier))
@@ -418,7 +450,14 @@ class RequestState(_FrozenModel):
             omitted["result"] = {"table"}
         if self.result_round == 1:
             omitted["result_round"] = True
-        for name in ("masked_form", "first_asked_at", "reminded_at", "turned_away", "dag_params"):
+        for name in (
+            "masked_form",
+            "first_asked_at",
+            "reminded_at",
+            "turned_away",
+            "dag_params",
+            "revisions",
+        ):
             if not getattr(self, name):
                 omitted[name] = True
         if self.routing is None:

@@ -9,7 +9,7 @@ from airflow_handoff.hitl.approvers import list_assignees_and_delegates, map_vot
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.policy import Excluded, Rules, unique_users
 from airflow_handoff.hitl.question import Question, Respondent, Vote
-from airflow_handoff.hitl.state import Delegation, InvalidAnswer, RequestState, TurnedAway
+from airflow_handoff.hitl.state import Delegation, InvalidAnswer, RequestState, Revisions, TurnedAway
 from airflow_handoff.hitl.task_rules import build_task_rules
 from airflow_handoff.hitl.verdict import Counted, apply_decision, find_next_timer
 
@@ -102,6 +102,18 @@ def adopt_revised_result(state: RequestState, revised: RequestState, question: Q
     """Show the result and the attachments of *revised* in the round that *state* has just started."""
     updates = {"result": revised.result, "result_round": state.round, "attachments": revised.attachments}
     return state.model_copy(update=updates).replace_question(question, held=revised.held)
+
+
+def announce_revisions(state: RequestState, *, takes_review: bool) -> RequestState:
+    """Tell the API server what this task can do with a rejection."""
+    revisions = (state.revisions or Revisions()).model_copy(update={"takes_review": takes_review})
+    return state.model_copy(update={"revisions": revisions})
+
+
+def record_previous_draft(state: RequestState, body: str, result: str | None) -> RequestState:
+    """Store what reviewers saw in the previous round, so that the page can mark the changes."""
+    updates = {"previous_body": body, "previous_result": result}
+    return state.model_copy(update={"revisions": (state.revisions or Revisions()).model_copy(update=updates)})
 
 
 def set_deadline(state: RequestState, deadline: datetime | None) -> RequestState:

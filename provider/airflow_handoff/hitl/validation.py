@@ -13,6 +13,7 @@ from airflow_handoff._text import abbreviate_names, shorten_text
 from airflow_handoff.hitl import CALLBACK_ID, approvers
 from airflow_handoff.hitl.question import (
     COMMENT,
+    FINAL_KEY,
     FORBIDDEN_FIELDS,
     MAX_COMMENT_CHARS,
     MAX_INPUT_BYTES,
@@ -60,6 +61,7 @@ def validate_answer(state: RequestState, answer: Answer) -> Verdict:
     """
     question = state.question
     fields, comment = _split_comment(question, answer)
+    final = fields.pop(FINAL_KEY, answer.final)
     form = {**_build_undeclared_fields(state, answer, fields), **question.form}
     is_rejection = state.kind == "approval" and answer.chosen_options == (REJECT,)
     # The endpoint has measured the bytes that were sent, which can be fewer than after re-encoding.
@@ -67,6 +69,7 @@ def validate_answer(state: RequestState, answer: Answer) -> Verdict:
         state.callback is not None and answer.respondent is not None and answer.respondent.id == CALLBACK_ID
     )
     errors = _find_option_errors(question, answer.chosen_options)
+    errors = chain(errors, _find_final_errors(state, final, is_rejection=is_rejection))
     if comment is not None and COMMENT not in question.form:
         errors = chain(errors, _find_comment_errors(comment))
     errors = chain(
@@ -87,7 +90,9 @@ def validate_answer(state: RequestState, answer: Answer) -> Verdict:
         if is_rejection and any(describe_input_errors(form[name], value)):
             continue
         values[name] = normalize_value(form[name], value) if name in question.form else value
-    return Accepted(answer.model_copy(update={"params_input": values, "comment": comment or None}))
+    # In the last round, and without revise, every rejection is final and needs no flag.
+    updates = {"params_input": values, "comment": comment or None, "final": final and state.rounds_left > 0}
+    return Accepted(answer.model_copy(update=updates))
 
 
 def _split_comment(question: Question, answer: Answer) -> tuple[dict[str, Any], object]:
@@ -143,6 +148,18 @@ def _find_option_errors(question: Question, chosen: tuple[str, ...]) -> Iterator
         yield "an option was chosen twice: choose each at most once."
     elif len(chosen) > 1 and not question.multiple:
         yield f"{len(chosen)} options were chosen: choose exactly one."
+
+
+def _find_final_errors(state: RequestState, final: object, *, is_rejection: bool) -> Iterator[str]:
+    if not isinstance(final, bool):
+        yield f'"final" must be true or false, got {type(final).__name__}.'
+    elif final and not is_rejection:
+        yield '"final" applies only to the rejection of a Handoff approval.'
+    elif final and state.rounds_left and not state.offers_final_rejection:
+        yield (
+            '"final" is not available, because a worker with an earlier release of Handoff opened this '
+            "request. Without it, a rejection starts another round."
+        )
 
 
 def _find_comment_errors(comment: object) -> Iterator[str]:

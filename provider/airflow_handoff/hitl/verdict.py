@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 from pydantic_core import to_jsonable_python
 
-from airflow_handoff.hitl import CALLBACK_ID, approvers, events
+from airflow_handoff.hitl import CALLBACK_ID, PATCH_FIELDS, approvers, events
 from airflow_handoff.hitl import votes as counting
 from airflow_handoff.hitl.policy import MAX_REMINDERS, Rules
 from airflow_handoff.hitl.question import (
@@ -248,9 +248,11 @@ def _count_vote(state: RequestState, rules: Rules, vote: Vote, now: datetime) ->
         retained_votes = [other for other in other_votes if _still_counts(other, new_approval=vote)]
     votes = (*retained_votes, vote)
     if counting.count_votes(votes, "rejected") >= rules.required_rejections:
-        if state.round < rules.max_rounds:
-            return Revised(vote, votes)
-        return Rejected(vote, votes)
+        is_final = sum(other.final for other in votes) >= rules.required_rejections
+        if is_final or not state.rounds_left:
+            return Rejected(vote, votes)
+        vote = _record_edits(state, vote)
+        return Revised(vote, (*retained_votes, vote))
     if counting.has_quorum(rules, votes):
         return Approved(vote, votes)
     if counting.have_all_voted(rules, votes, vote.level):
@@ -268,7 +270,7 @@ def _still_counts(vote: Vote, *, new_approval: Vote) -> bool:
 
 
 def _refuse_repeated_vote(state: RequestState, vote: Vote) -> Refused | None:
-    """Refuse a vote that was already cast. An approver may vote again with different values."""
+    """Refuse a vote that was already cast. A voter may approve other values, or make a rejection final."""
     owner = vote.counts_for
     user = vote.respondent or owner
     existing_vote = state.find_vote(user) or state.find_vote(owner)
@@ -278,7 +280,8 @@ def _refuse_repeated_vote(state: RequestState, vote: Vote) -> Refused | None:
     if by_another and vote.on_behalf_of is not None:
         return Refused((str(counting.describe_vote_to_voter(state, owner)),), "voted")
     is_correction = vote.approved and not _have_same_values(vote, existing_vote)
-    if existing_vote.chosen_options == vote.chosen_options and not is_correction:
+    becomes_final = vote.final and not existing_vote.final
+    if existing_vote.chosen_options == vote.chosen_options and not (is_correction or becomes_final):
         return Refused((str(counting.describe_vote_to_voter(state, user)),), "voted")
     return None
 
@@ -286,6 +289,17 @@ def _refuse_repeated_vote(state: RequestState, vote: Vote) -> Refused | None:
 def _record_changes(state: RequestState, vote: Vote) -> Vote:
     """Record the form values that an approval has corrected."""
     return vote.model_copy(update={"changed": find_changed_values(state, vote)})
+
+
+def _record_edits(state: RequestState, vote: Vote) -> Vote:
+    """Record the edits of a deciding request for changes, if ``revise`` gets them."""
+    if vote.final or not (state.revisions and state.revisions.takes_review):
+        return vote
+    table_fields = PATCH_FIELDS if state.table else ()
+    edits = {
+        name: pair for name, pair in find_changed_values(state, vote).items() if name not in table_fields
+    }
+    return vote.model_copy(update={"changed": edits})
 
 
 def find_changed_values(state: RequestState, answer: Answer) -> dict[str, tuple[Any, Any]]:

@@ -78,6 +78,7 @@ if TYPE_CHECKING:
     from airflow_handoff.hitl.business_hours import BusinessHours
     from airflow_handoff.hitl.question import Answer, Question
     from airflow_handoff.hitl.state import RequestKind, RequestState
+    from airflow_handoff.hitl.verdict import Revised
     from airflow_handoff.operators.keywords import ApprovalArguments, ChoiceArguments, TaskArguments
 
 __all__ = [
@@ -615,6 +616,12 @@ class HITLOperator(attributes.BaseHITLOperator):
         :raises InvalidQuestion: If the arguments are invalid.
         """
         return runner.build_state(runner.arguments, is_new_request=is_new_request)
+
+    def _start_next_round(self, runner: RequestRunner, state: RequestState, verdict: Revised) -> RequestState:
+        """Return *state* with the draft of the next round."""
+        from airflow_handoff._results.revisions import Reviser
+
+        return Reviser(runner).start_next_round(state, verdict)
 
     def _apply_revision(self, runner: RequestRunner, state: RequestState, revision: object) -> RequestState:
         """Return *state* with the question of the next round, and its result if it has one."""

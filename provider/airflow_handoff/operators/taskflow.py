@@ -9,6 +9,7 @@ import asyncio
 import inspect
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
+from functools import partial
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, ClassVar, NoReturn, cast, get_args, get_type_hints
 
@@ -52,7 +53,9 @@ if TYPE_CHECKING:
 
     from airflow_handoff._request.definition import RequestArguments
     from airflow_handoff._request.runner import RequestRunner
+    from airflow_handoff._results.revisions import ResultReviser
     from airflow_handoff.hitl import annotations as types
+    from airflow_handoff.hitl.verdict import Revised
     from airflow_handoff.operators.keywords import Form
 
 #: The XCom that stores the function's result while it is pending approval, and after a rejection.
@@ -372,6 +375,25 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         return runner.held_result
 
     def _create_state(self, runner: RequestRunner, *, is_new_request: bool = False) -> RequestState:
+        call_function = partial(self._compute_question_fields, runner)
+        build_state = partial(self._build_result_state, runner, is_new_request=is_new_request)
+        if is_new_request and "revise" in runner.policy.callables:
+            return self._create_reviser(runner).start_first_round(call_function, build_state)
+        return build_state(call_function())
+
+    def _create_reviser(self, runner: RequestRunner) -> ResultReviser:
+        from airflow_handoff._results.revisions import ResultReviser
+
+        return ResultReviser(self._get_held_result(runner), Question)
+
+    def _start_next_round(self, runner: RequestRunner, state: RequestState, verdict: Revised) -> RequestState:
+        try:
+            return self._create_reviser(runner).start_next_round(state, verdict)
+        except ResultChanged as change:
+            self._recompute_and_reopen(runner, state, verdict.answer, f"Asked again: {change.reason}")
+
+    def _compute_question_fields(self, runner: RequestRunner) -> dict[str, Any]:
+        """Call the function, and return the fields of its :class:`Question`, including the result."""
         value = call_decorated_function(self, runner.context)
         if isinstance(value, (Question, AskedQuestion)):
             question_fields = self._convert_to_question(runner, value).said()
@@ -381,6 +403,11 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
             question_fields["result"] = question_fields.get("body")
             if "body" in question_fields:
                 question_fields["body"] = None
+        return question_fields
+
+    def _build_result_state(
+        self, runner: RequestRunner, question_fields: Mapping[str, Any], *, is_new_request: bool
+    ) -> RequestState:
         question, stored_proposal = self._store_proposal(runner, question_fields)
         question = replace(
             question, result=stored_proposal.proposal.result

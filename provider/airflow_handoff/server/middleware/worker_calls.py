@@ -9,9 +9,12 @@ from __future__ import annotations
 import json
 import logging
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 import jwt
+from starlette.requests import Request
+from starlette.types import ASGIApp, Receive, Scope, Send
 
 from airflow_handoff._airflow import accounts
 from airflow_handoff._airflow.plugin_calls import RequesterInfo
@@ -24,12 +27,13 @@ from airflow_handoff.compat import settings
 from airflow_handoff.hitl.delivery.encoding import decode_json
 from airflow_handoff.hitl.delivery.revocations import decode_users_key
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.server.exchanges import BufferedResponse, Exchange
+from airflow_handoff.server.exchanges import BufferedResponse, Exchange, replay_body, transform_response
 from airflow_handoff.server.pages.request import stages
 from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.audit import recording
 from airflow_handoff.server.services.request import is_handled_by_handoff
 from airflow_handoff.server.services.tasks import (
+    drafts,
     earlier_attempts,
     past_events,
     recovery,
@@ -88,6 +92,7 @@ _CALLS_WITH_ARGUMENT: dict[str, Callable[[RequestRecord, str], Any]] = {
     Call.ONCE_RESULTS: lambda record, argument: (
         argument.isdecimal() and recovery.read_once_results(record, int(argument))
     ),
+    Call.DRAFTS: lambda record, argument: drafts.read_drafts(record, *decode_json(argument)),
     Call.CURRENT_ATTEMPTS: lambda record, argument: {
         "states": attempts.read_current_states(record.dag_id, record.run_id, decode_json(argument))
     },
@@ -140,6 +145,17 @@ def serve_push(exchange: Exchange) -> BufferedResponse:
     return exchange.response
 
 
+async def serve_private_push(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> None:
+    """Like :func:`serve_push`, but give Airflow a placeholder, so that no XCom has the value."""
+    request = Request(scope, receive)
+    body = await request.body()
+
+    def store_value(exchange: Exchange) -> BufferedResponse:
+        return serve_push(replace(exchange, request_body=body))
+
+    await transform_response(store_value, {201}, app, scope, replay_body(b"true", request), send)
+
+
 def _dispatch_call(record: RequestRecord, key: str) -> object:
     for prefix, call in _CALLS_WITH_ARGUMENT.items():
         if key.startswith(prefix):
@@ -154,6 +170,8 @@ def _store_pushed_value(record: RequestRecord, key: str, value: Any) -> None:
         result = json.loads(value) if isinstance(value, str) else value
         details = entries.Once(name=result["name"], encrypted=audit_log.encrypt_value(result["value"]))
         audit_log.append_entry(details, record, record.task_id)
+    elif key == XCom.DRAFT:
+        drafts.store_draft(record, value["round"], value["content"])
     elif key.startswith(XCom.FILE):
         request_files.archive_pushed_file(record, key.removeprefix(XCom.FILE), value)
     elif key != XCom.RUN_NOTE:

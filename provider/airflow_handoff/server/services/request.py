@@ -21,7 +21,7 @@ from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.intake import ACCEPTING_PHASES, WOKEN_PHASES, TaskPhase
 from airflow_handoff.hitl.masking import build_form_masker
 from airflow_handoff.hitl.presentation.result import ENGLISH, render_full_body
-from airflow_handoff.hitl.question import COMMENT, Answer, FormField, Question, Respondent
+from airflow_handoff.hitl.question import COMMENT, FINAL_KEY, Answer, FormField, Question, Respondent
 from airflow_handoff.hitl.recovery import Call
 from airflow_handoff.hitl.state import RequestState, ShownResult
 from airflow_handoff.hitl.tables.correction import Redact
@@ -336,7 +336,7 @@ class StoredRequest:
             params_input={
                 name: value
                 for name, value in row.params_input.items()
-                if name in (COMMENT, *state.question.form)
+                if name in (COMMENT, FINAL_KEY, *state.question.form)
             },
             respondent=Respondent.from_value(row.responded_by),
         )

@@ -22,7 +22,7 @@ from airflow_handoff.hitl.votes import compute_progress, describe_tally
 from airflow_handoff.server.services import telemetry
 from airflow_handoff.server.services.answers.validation import (
     Submission,
-    copy_with_evaluated_patch,
+    copy_as_evaluated,
 )
 from airflow_handoff.server.services.audit import recording
 from airflow_handoff.server.services.request import StoredRequest
@@ -126,7 +126,7 @@ def save_answers(
     :param ticket_key: The key of the ticket, if a single answer was delayed.
     """
     validated = [
-        ValidatedAnswer(request, copy_with_evaluated_patch(request, submission, decision), decision)
+        ValidatedAnswer(request, copy_as_evaluated(request, submission, decision), decision)
         for request, submission, decision in validated
     ]
     valid_answers = [_build_valid_answer(answer, ticket_key) for answer in validated]

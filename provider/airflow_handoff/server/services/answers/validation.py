@@ -18,7 +18,7 @@ from airflow_handoff.hitl.intake import Intake, decide_intake
 from airflow_handoff.hitl.presentation.checklist import capitalize_you
 from airflow_handoff.hitl.presentation.denials import address_denial
 from airflow_handoff.hitl.presentation.status import Ending, describe_ending
-from airflow_handoff.hitl.question import Answer, FormField, Respondent
+from airflow_handoff.hitl.question import FINAL_KEY, Answer, FormField, Respondent
 from airflow_handoff.hitl.question_parts import has_huge_number
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import (
@@ -145,14 +145,19 @@ def _convert_refusal(refusal: Refused, state: RequestState) -> ApiError:
     return ApiError(status, text, code=refusal.cause)
 
 
-def copy_with_evaluated_patch(
+def copy_as_evaluated(
     request: StoredRequest, submission: Submission, decision: Decision | None
 ) -> Submission:
-    """Return the answer to store, which has a table's patch as it was evaluated."""
-    if request.state is None or request.state.table is None or not isinstance(decision, Accepted | Counted):
+    """Return the answer to store, which has a table's patch and the final flag as they were evaluated."""
+    if request.state is None or not isinstance(decision, Accepted | Counted):
         return submission
-    patch = {name: value for name, value in decision.answer.params_input.items() if name in PATCH_FIELDS}
-    return replace(submission, params_input={**submission.params_input, **patch})
+    answer = decision.answer
+    values = dict(submission.params_input)
+    if not answer.final:  # A worker with an earlier release would refuse the flag.
+        values.pop(FINAL_KEY, None)
+    if request.state.table is not None:
+        values |= {name: value for name, value in answer.params_input.items() if name in PATCH_FIELDS}
+    return replace(submission, params_input=values)
 
 
 def require_in_time(request: StoredRequest, submission: Submission) -> None:

@@ -20,7 +20,16 @@ from airflow_handoff.hitl import replay
 from airflow_handoff.hitl.approvers import Eligible, evaluate_eligibility
 from airflow_handoff.hitl.delivery.slack import is_thread_id
 from airflow_handoff.hitl.files import File
-from airflow_handoff.hitl.question import COMMENT, REJECT, Question, Respondent, drop_comment, extract_comment
+from airflow_handoff.hitl.question import (
+    COMMENT,
+    FINAL_KEY,
+    REJECT,
+    Question,
+    Respondent,
+    Vote,
+    drop_comment,
+    extract_comment,
+)
 from airflow_handoff.hitl.state import RequestState, ShownResult
 from airflow_handoff.hitl.tables.correction import Redact
 from airflow_handoff.hitl.validation import Accepted
@@ -57,6 +66,7 @@ def build_answer_details(
         normalized_values = decision.answer.params_input
     has_comment_field = state is not None and COMMENT in state.question.form
     form_values = dict(values) if has_comment_field else drop_comment(values)
+    form_values.pop(FINAL_KEY, None)
     details = entries.Answer(
         channel=submission.channel,
         digest=request.digest,
@@ -80,9 +90,7 @@ def build_answer_details(
     if delegator := _find_delegator(state, user, decision):
         details.on_behalf_of = _to_entry_user(delegator)
     if isinstance(decision, Counted):
-        details.level = decision.vote.level
-        if decision.vote.delegators:
-            details.delegators = list(map(_to_entry_user, decision.vote.delegators))
+        _add_vote_details(details, state, decision.vote)
         details.changed = _mask_changed_fields(decision, mask_values)
     if state is not None and state.callback is None and isinstance(decision, Accepted | Counted):
         details.recovery = _build_recovery_record(request)
@@ -95,6 +103,14 @@ def build_answer_details(
         details, request.record, _build_snapshot_if_enabled(request, request.question, normalized_values)
     )
     return details
+
+
+def _add_vote_details(details: entries.Answer, state: RequestState | None, vote: Vote) -> None:
+    details.level = vote.level
+    if vote.delegators:
+        details.delegators = list(map(_to_entry_user, vote.delegators))
+    if state and state.offers_final_rejection and not vote.approved:
+        details.final = vote.final
 
 
 def _select_slack_threads(state: RequestState) -> dict[str, str]:

@@ -13,7 +13,7 @@ from airflow_handoff._store.attempts import Attempt
 from airflow_handoff._store.audit_log import AnyLogEntry, LogEntry
 from airflow_handoff._store.records import RequestRecord, RequestRow
 from airflow_handoff.hitl.past_events import PastEvent
-from airflow_handoff.hitl.question import COMMENT, SEEN_KEY, Answer, Respondent, drop_comment
+from airflow_handoff.hitl.question import COMMENT, FINAL_KEY, SEEN_KEY, Answer, Respondent, drop_comment
 from airflow_handoff.server.services.audit import reading, submitted_values
 from airflow_handoff.server.services.tasks.recovery import MAX_ENTRIES, read_attempt_entries
 
@@ -154,6 +154,7 @@ def _convert_answer(response: Answer, details: entries.Answer) -> PastEvent:
         "chosen_options": tuple(details.chosen_options or ()),
         "params_input": submitted.values,
         "comment": details.comment,
+        "final": bool(details.final),
         "channel": details.channel,
         "digest": details.digest,
         "responded_at": details.responded_at or response.responded_at,
@@ -217,11 +218,12 @@ def _find_answered_try(row: RequestRow, current_attempts: Sequence[Attempt]) -> 
 def _convert_row(row: RequestRow) -> Answer:
     # The row does not show whether its comment field is declared. The task returns the text to such a field.
     is_text = isinstance(row.params_input.get(COMMENT), str)
-    omitted_fields = (SEEN_KEY, COMMENT) if is_text else (SEEN_KEY,)
+    omitted_fields = (SEEN_KEY, FINAL_KEY, COMMENT) if is_text else (SEEN_KEY, FINAL_KEY)
     return Answer(
         chosen_options=tuple(row.chosen_options),
         params_input={name: value for name, value in row.params_input.items() if name not in omitted_fields},
         comment=row.params_input[COMMENT] if is_text else None,
+        final=row.params_input.get(FINAL_KEY) is True,
         respondent=Respondent.from_value(row.responded_by),
         responded_at=row.responded_at,
     )

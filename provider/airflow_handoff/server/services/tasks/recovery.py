@@ -133,7 +133,7 @@ def read_once_results(record: RequestRecord, after_try: int) -> list[dict[str, A
     """
     results = []
     log_entries = read_attempt_entries(
-        record, Event.ONCE, from_attempts=_read_attempts_since_clear(record, after_try)
+        record, Event.ONCE, from_attempts=read_attempts_since_clear(record, after_try)
     )
     for once in (entry.details for entry in audit_log.filter_by_kind(log_entries, entries.Once)):
         result: dict[str, Any] = {"name": once.name}
@@ -148,5 +148,6 @@ def read_once_results(record: RequestRecord, after_try: int) -> list[dict[str, A
     return results
 
 
-def _read_attempts_since_clear(record: RequestRecord, after_try: int) -> list[Attempt]:
+def read_attempts_since_clear(record: RequestRecord, after_try: int) -> list[Attempt]:
+    """Return the attempts since the last clear. *after_try* is the last try before it."""
     return [attempt for attempt in attempts.read_attempts(record).current if attempt.try_number > after_try]

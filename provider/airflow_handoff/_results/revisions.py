@@ -1,0 +1,216 @@
+"""Get the draft of each round: from an earlier attempt, or else from the Dag's code."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, cast
+
+from msgspec.structs import replace
+
+from airflow_handoff._request import opening
+from airflow_handoff._request.revise_call import call_revise, takes_review
+from airflow_handoff._request.runner import QuestionChange, RequestRunner
+from airflow_handoff._results.drafts import Draft, DraftUnavailable, RoundDrafts
+from airflow_handoff._results.encoding import prepare_for_xcom
+from airflow_handoff._results.held import HeldResult
+from airflow_handoff._schema import keys
+from airflow_handoff.compat import secrets
+from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.hitl import digest, transitions
+from airflow_handoff.hitl.masking import build_form_masker
+from airflow_handoff.hitl.presentation.result import get_description
+from airflow_handoff.hitl.question import REJECT, Question
+from airflow_handoff.hitl.question_parts import get_default_values
+from airflow_handoff.hitl.rounds import Review, list_comments
+from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.verdict import Revised
+
+Fields = Mapping[str, Any]
+#: The draft no longer fits the Dag. After any other error, such as a resolver's, the next retry can use it.
+_DRAFT_ERRORS = (DraftUnavailable, InvalidQuestion)
+
+
+class Reviser:
+    """Starts the next round of an approval that has no result."""
+
+    def __init__(self, runner: RequestRunner) -> None:
+        self._runner = runner
+
+    def start_next_round(self, state: RequestState, verdict: Revised) -> RequestState:
+        """Return the request with the next draft.
+
+        :param state: The request before the deciding rejection.
+        :raises ResultChanged: If ``revise`` would get another result than the one that was shown.
+        """
+        runner = self._runner
+        edits = {name: new_value for name, (_, new_value) in verdict.vote.changed.items()}
+        key = digest.hash_value([state.round, state.digest, verdict.vote.comment, edits])
+        review = None
+        if takes_review(runner.policy.callables["revise"]):
+            result, edits = self._apply_valid_edits(state, edits)
+            review = Review(result, state.question.filled_in(edits), list_comments(state, verdict.votes))
+            verdict = _record_passed_edits(state, verdict, edits)
+        shown_result = state.result.value if state.result else None
+        state = transitions.record_previous_draft(state, get_description(state), shown_result)
+
+        def show_draft(draft: Draft) -> RequestState:
+            fields = draft.load_fields()
+            revision = Question(**fields) if draft.is_complete else self._build_change(state, fields)
+            return runner.start_round(state, verdict, revision)
+
+        drafts = RoundDrafts(runner, state.round + 1)
+        for draft in drafts.read_drafts() if state.try_number > 1 or runner.past_events else ():
+            if draft.key == key and (restored := self._restore_draft(drafts, draft, show_draft)):
+                return restored
+        revision = self._call_revise(state, verdict.vote.comment, review)
+        next_round = runner.start_round(state, verdict, revision)
+        if isinstance(revision, QuestionChange):
+            drafts.keep_draft(next_round, self._replace_cursors(revision.said()), key)
+        else:
+            fields = cast("Question", revision).model_dump(exclude={"assigned_users"})
+            drafts.keep_draft(next_round, fields, key, is_complete=True)
+        return next_round
+
+    def _call_revise(self, state: RequestState, comment: str | None, review: Review | None) -> object:
+        runner = self._runner
+        task: Any = runner.task
+        task._expose_question(state)
+        masked_body = task.body
+        task.body = state.question.body
+        try:
+            return call_revise(runner.policy.callables["revise"], runner.context, comment, review)
+        finally:  # Callbacks and listeners read the attribute too.
+            task.body = masked_body
+
+    def _restore_draft(
+        self, drafts: RoundDrafts, draft: Draft, show_draft: Callable[[Draft], RequestState]
+    ) -> RequestState | None:
+        """Return the request that shows a stored draft, unless that differs from what users saw."""
+        try:
+            with self._undo_on_error():
+                state = show_draft(draft)
+                if not state.has_digest(draft.digest):
+                    raise DraftUnavailable("its question has changed")
+        except _DRAFT_ERRORS as error:
+            drafts.log_lost_draft(error)
+            return None
+        self._runner.log.info("Restored the draft of round %d from try %d.", state.round, draft.try_number)
+        return state
+
+    def _apply_valid_edits(self, state: RequestState, edits: dict[str, Any]) -> tuple[Any, dict[str, Any]]:
+        """Return the result for ``revise``, and the edits that it has."""
+        return None, edits
+
+    def _build_change(self, state: RequestState, fields: Fields) -> object:
+        """Return a stored partial question as a revision."""
+        changes = {name: fields[name] for name in ("subject", "body") if name in fields}
+        if "form" in fields:  # Only an empty form is stored.
+            changes["form"] = {}
+        return state.question.model_copy(update=changes)
+
+    def _replace_cursors(self, fields: Fields) -> Fields:
+        """Return the fields with the rows of a query, which can be read only once."""
+        return fields
+
+    @contextlib.contextmanager
+    def _undo_on_error(self) -> Iterator[None]:
+        """Put the rejected result back if a stored draft has replaced it, and then turns out unusable."""
+        yield
+
+
+class ResultReviser(Reviser):
+    """Starts each round of ``@task.approval``.
+
+    :param change_class: The ``Question`` of the decorators, which is in a higher layer.
+    """
+
+    def __init__(self, held_result: HeldResult, change_class: Callable[..., QuestionChange]) -> None:
+        super().__init__(held_result.runner)
+        self._held_result = held_result
+        self._change_class = change_class
+
+    def start_first_round(
+        self, call_function: Callable[[], Fields], build_state: Callable[[Fields], RequestState]
+    ) -> RequestState:
+        """Return the request with the first draft. A stored one is used only if a user rejected it."""
+        drafts = RoundDrafts(self._runner, round_number=1)
+        if draft := self._find_rejected_draft(drafts):
+            restored = self._restore_draft(drafts, draft, lambda draft: build_state(draft.load_fields()))
+            if restored is not None:
+                return restored
+        fields = call_function()
+        state = build_state(fields)
+        is_never_shown = state.policy is opening.APPROVED_BY_RULE and state.try_number == 1
+        if not is_never_shown:
+            drafts.keep_draft(state, self._replace_cursors(fields))
+        return state
+
+    def _find_rejected_draft(self, drafts: RoundDrafts) -> Draft | None:
+        events = [event for event in self._runner.past_events if not event.is_cleared]
+        # A correction changes the digest, so a rejection is matched by its try.
+        rejected_tries = {
+            event.try_number
+            for event in events
+            if event.kind == "answer" and REJECT in event.answer.chosen_options
+        }
+        answered_digests = {event.answer.digest for event in events}
+        for draft in drafts.read_drafts() if rejected_tries else ():
+            if draft.try_number in rejected_tries and draft.digest in answered_digests:
+                return draft
+        return None
+
+    def start_next_round(self, state: RequestState, verdict: Revised) -> RequestState:
+        """Also mask the secrets of the rejected result, because the next draft may repeat them."""
+        if state.result and state.result.is_outdated:
+            state = self._held_result.store_corrections(state, get_default_values(state.question.form))
+        for secret in self._held_result.recover_secrets(state):
+            secrets.mask_in_logs(secret)
+        return super().start_next_round(state, verdict)
+
+    def _apply_valid_edits(self, state: RequestState, edits: dict[str, Any]) -> tuple[Any, dict[str, Any]]:
+        with contextlib.suppress(ValueError):  # Edits may be valid only together.
+            return self._held_result.compute_result(state, edits), edits
+        valid_edits: dict[str, Any] = {}
+        for name, value in edits.items():
+            try:
+                self._held_result.compute_result(state, {**valid_edits, name: value})
+            except ValueError:
+                self._runner.log.warning("revise does not get the edit of %r, because it is invalid.", name)
+            else:
+                valid_edits[name] = value
+        return self._held_result.compute_result(state, valid_edits), valid_edits
+
+    def _build_change(self, state: RequestState, fields: Fields) -> object:
+        return self._change_class(**fields)
+
+    def _replace_cursors(self, fields: Fields) -> Fields:
+        proposal = self._held_result.latest_proposal
+        converted = {"result": proposal.result, "before": proposal.before} if proposal else {}
+        return {
+            name: item if converted.get(name) is None else converted[name] for name, item in fields.items()
+        }
+
+    @contextlib.contextmanager
+    def _undo_on_error(self) -> Iterator[None]:
+        runner = self._runner
+        extra_kwargs = runner.extra_kwargs
+        xcom_keys = (keys.XCom.PENDING_RESULT, keys.XCom.BEFORE)
+        stored_values = {key: self._held_result.read_stored_result(key) for key in xcom_keys}
+        try:
+            yield
+        except _DRAFT_ERRORS:
+            runner.extra_kwargs = extra_kwargs
+            for key, value in stored_values.items():
+                runner.context["ti"].xcom_push(key=key, value=prepare_for_xcom(value))
+            raise
+
+
+def _record_passed_edits(state: RequestState, verdict: Revised, edits: Fields) -> Revised:
+    """Leave only these edits in the vote, and mask them, because the next round may have other masks."""
+    mask_values = build_form_masker(secrets.redact_in_task, state.question.form, state)
+    old_values = mask_values({name: verdict.vote.changed[name][0] for name in edits})
+    new_values = mask_values(edits)
+    changed = {name: (old_values[name], new_values[name]) for name in edits}
+    vote = verdict.vote.model_copy(update={"changed": changed})
+    return replace(verdict, vote=vote, votes=(*verdict.votes[:-1], vote))

@@ -1,0 +1,71 @@
+"""The rounds of a request that has ``revise``, and what that function learns about them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from airflow_handoff.hitl.question import Question, Vote
+from airflow_handoff.hitl.state import RequestState
+
+
+@dataclass(frozen=True)
+class ReviewComment:
+    """The comment of one vote.
+
+    :param by: The name of the voter.
+    :param round: The round in which they voted, starting at 1.
+    :param approved: Whether they approved that draft.
+    """
+
+    by: str
+    text: str
+    round: int
+    approved: bool
+
+    def __str__(self) -> str:
+        return f"{self.by}: {self.text}"
+
+
+@dataclass(frozen=True)
+class Review:
+    """The third argument of ``revise``.
+
+    :param result: The rejected result of ``@task.approval``, with the counted corrections and the valid field
+        edits of the deciding rejection. ``None`` for an ``ApprovalOperator``.
+    :param question: The rejected question. Its form has the same corrections and edits.
+    :param comments: The comments of all voters and rounds, oldest first.
+    """
+
+    result: Any
+    question: Question
+    comments: tuple[ReviewComment, ...]
+
+
+def list_comments(state: RequestState, votes: Sequence[Vote]) -> tuple[ReviewComment, ...]:
+    """Return the comments of the earlier votes, followed by those of *votes*, which belong to this round."""
+    numbered_votes = [*_number_earlier_votes(state), *((state.round, vote) for vote in votes)]
+    return tuple(
+        ReviewComment((vote.respondent or vote.counts_for).name, vote.comment, number, vote.approved)
+        for number, vote in numbered_votes
+        if vote.comment
+    )
+
+
+def _number_earlier_votes(state: RequestState) -> list[tuple[int, Vote]]:
+    """Votes do not record their round, but each round ends with its last required rejection."""
+    required_rejections = state.policy.required_rejections if state.policy else 1
+    numbered_votes = []
+    number = 1
+    rejections = 0
+    for vote in state.earlier:
+        numbered_votes.append((min(number, state.round), vote))
+        if not vote.approved:
+            rejections += 1
+        elif vote.changed:  # A correction discards the rejections before it.
+            rejections = 0
+        if rejections == required_rejections:
+            number += 1
+            rejections = 0
+    return numbered_votes
