@@ -29,6 +29,7 @@ from airflow_handoff.client.errors import (
 )
 from airflow_handoff.client.reference import RequestRef
 from airflow_handoff.client.request import Request
+from airflow_handoff.hitl import FINAL_KEY
 
 T = TypeVar("T")
 
@@ -377,6 +378,7 @@ def answer_request(
     params_input: Mapping[str, Any] | None = None,
     comment: str | None = None,
     *,
+    final: bool = False,
     try_number: int | None = None,
     digest: str | None = None,
     retry_timeout: float = RETRY_TIMEOUT_SECONDS,
@@ -387,6 +389,7 @@ def answer_request(
     The request is read first, so the server can detect if the question changes before the answer is stored.
 
     :param comment: Sent as the form field ``comment``.
+    :param final: Whether a rejection ends the review instead of starting another round.
     :param try_number: The expected attempt.
     :param digest: The expected question digest. Requires the plugin.
     :param retry_timeout: Seconds for which to retry while the task is not ready.
@@ -396,6 +399,14 @@ def answer_request(
     if comment is not None:
         form["comment"] = comment
     request = yield from _fetch_expected_request(ref, try_number, digest)
+    if final:
+        if request is not None and request.waiting and request.handoff is None:
+            # Airflow would pass the flag to the task, which could fail because of it.
+            raise InvalidUse(
+                f'"final" is not available, because {ref} is not a Handoff request, or the API server does '
+                "not have the plugin."
+            )
+        form[FINAL_KEY] = True
     headers = {}
     if request is not None and request.ti_id:
         headers[SEEN_HEADER] = f"{request.ti_id}:{request.digest or ''}"
@@ -470,6 +481,7 @@ def decide_by_ref(
     *,
     data: Mapping[str, Any] | None = None,
     comment: str | None = None,
+    final: bool = False,
     try_number: int | None = None,
     digest: str | None = None,
 ) -> Operation[dict[str, Any]]:
@@ -487,11 +499,18 @@ def decide_by_ref(
     expected_question: dict[str, Any] = {"try_number": try_number, "digest": digest}
     key = (request.handoff or {}).get("approval_key")
     if not isinstance(key, str):
-        return (yield from answer_request(ref, [option], data, comment, **expected_question))
+        return (yield from answer_request(ref, [option], data, comment, final=final, **expected_question))
     task_selector: dict[str, Any] = {"dag_id": ref.dag_id, **ref.instance}
     return (
         yield from decide_by_key(
-            ref.run_id, key, approved, data=data, comment=comment, **task_selector, **expected_question
+            ref.run_id,
+            key,
+            approved,
+            data=data,
+            comment=comment,
+            final=final,
+            **task_selector,
+            **expected_question,
         )
     )
 
@@ -527,6 +546,7 @@ def decide_by_key(
     *,
     data: Mapping[str, Any] | None = None,
     comment: str | None = None,
+    final: bool = False,
     dag_id: str | None = None,
     map_index: int | None = None,
     iteration: int | None = None,
@@ -545,6 +565,8 @@ def decide_by_key(
     payload: dict[str, Any] = {"approved": approved, "data": dict(data or {})}
     if comment is not None:
         payload["comment"] = comment
+    if final:  # Earlier API servers refuse the field.
+        payload["final"] = True
     expected_question = {"try_number": try_number, "digest": digest}
     payload.update({name: value for name, value in expected_question.items() if value is not None})
     path = f"{build_run_path(run_id, dag_id)}/approve/{quote(approval_key, safe='')}"

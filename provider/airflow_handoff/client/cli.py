@@ -300,6 +300,13 @@ def add_question_options(command: F) -> F:
     )(command)
 
 
+_final_option = click.option(
+    "--final",
+    is_flag=True,
+    help="End the review with this rejection. Without it, a task that has revise starts another round.",
+)
+
+
 def add_form_options(command: F) -> F:
     """Add the ``--set`` and ``--comment`` options."""
     command = click.option("--comment", help="Comment to store with the answer.")(command)
@@ -327,6 +334,7 @@ def add_form_options(command: F) -> F:
 @click.argument("request_name", metavar="REQUEST")
 @click.argument("options", nargs=-1, metavar="[OPTION]...")
 @add_form_options
+@_final_option
 @add_question_options
 @json_option
 @pass_connection
@@ -337,6 +345,7 @@ def answer(
     options: tuple[str, ...],
     assignments: tuple[str, ...],
     comment: str | None,
+    final: bool,
     try_number: int | None,
     digest: str | None,
     as_json: bool,
@@ -354,7 +363,9 @@ def answer(
         options = options or (_fetch_only_option(client, ref),)
         form = _fetch_form(client, ref) if raw_values else {}
         values = _parse_form_values(raw_values, form)
-        result = client.answer(ref, list(options), values, comment, try_number=try_number, digest=digest)
+        result = client.answer(
+            ref, list(options), values, comment, final=final, try_number=try_number, digest=digest
+        )
     print_result(result, as_json, f"Answered {ref}: {', '.join(options)}")
 
 
@@ -459,6 +470,7 @@ def _build_decision_command(name: str, approved: bool, verb: str, example: str) 
         change: tuple[tuple[str, str], ...] = (),
         exclude: tuple[tuple[str, str], ...] = (),
         include: tuple[str, ...] = (),
+        final: bool = False,
     ) -> None:
         raw_values = _split_assignments(assignments)
         row_options: dict[str, Any] = {
@@ -469,6 +481,8 @@ def _build_decision_command(name: str, approved: bool, verb: str, example: str) 
         if any(row_options.values()) and approval_key is not None:
             raise InvalidUse("--change, --exclude and --include require REQUEST as dag/run/task.")
         answer_options: dict[str, Any] = {"comment": comment, "try_number": try_number, "digest": digest}
+        if final:
+            answer_options["final"] = True
         with create_client(connection) as client:
             if approval_key is None:
                 if (dag_id, map_index, iteration) != (None, None, None):
@@ -502,7 +516,7 @@ def _build_decision_command(name: str, approved: bool, verb: str, example: str) 
 
     if approved:
         return _add_row_options(send_decision)
-    return send_decision
+    return _final_option(send_decision)
 
 
 approve = _build_decision_command(

@@ -147,6 +147,7 @@ class HandoffClient:
         params_input: Mapping[str, Any] | None = None,
         comment: str | None = None,
         *,
+        final: bool = False,
         try_number: int | None = None,
         digest: str | None = None,
     ) -> dict[str, Any]:
@@ -155,6 +156,7 @@ class HandoffClient:
         :param ref: The request, as for :meth:`show`.
         :param options: The selected option or options.
         :param params_input: The form values.
+        :param final: Whether a rejection ends the review instead of starting another round.
         :param try_number: The expected attempt.
         :param digest: The expected question digest. Requires the plugin.
         :raises AnswerRejected: If the answer is invalid.
@@ -165,6 +167,7 @@ class HandoffClient:
             _coerce_options(options),
             params_input,
             comment,
+            final=final,
             try_number=try_number,
             digest=digest,
         )
@@ -190,7 +193,7 @@ class HandoffClient:
         return self.run(corrections.approve_with_corrections(_coerce_ref(ref), **more))
 
     def reject(self, run_id: str, approval_key: str, **more: Any) -> dict[str, Any]:
-        """Reject a request. Accepts the same arguments as :meth:`approve`."""
+        """Reject a request. Accepts the arguments of :meth:`approve`, and ``final`` as for :meth:`answer`."""
         return self.run(calls.decide_by_key(run_id, approval_key, approved=False, **more))
 
     def call_back(self, run_id: str, callback_key: str, **more: Any) -> dict[str, Any]:
@@ -286,6 +289,7 @@ class AsyncHandoffClient:
         params_input: Mapping[str, Any] | None = None,
         comment: str | None = None,
         *,
+        final: bool = False,
         try_number: int | None = None,
         digest: str | None = None,
     ) -> dict[str, Any]:
@@ -295,6 +299,7 @@ class AsyncHandoffClient:
             _coerce_options(options),
             params_input,
             comment,
+            final=final,
             try_number=try_number,
             digest=digest,
         )

@@ -84,13 +84,17 @@ def build_server(client: HandoffClient, *, allow_answer: bool) -> Any:
             comment: str | None = None,
             try_number: int | None = None,
             digest: str | None = None,
+            final: bool = False,
         ) -> dict[str, Any]:
             """Answer one request with its options, form fields and a comment. Cannot be undone.
 
             Pass the try_number and digest that you read, so that the call fails if the question has changed.
+            If the task revises its drafts, Reject asks for a new one. Set final to end the review instead.
             """
             with convert_client_errors():
-                return client.answer(request, options, fields, comment, try_number=try_number, digest=digest)
+                return client.answer(
+                    request, options, fields, comment, final=final, try_number=try_number, digest=digest
+                )
 
     return server
 

@@ -4,3 +4,5 @@
 CALLBACK_ID = "handoff:callback"
 #: The form fields that correct the cells of a table and exclude its rows.
 PATCH_FIELDS = ("row_changes", "excluded_rows")
+#: Sent with the form fields of a rejection that must not start another round.
+FINAL_KEY = "handoff:final"

@@ -16,10 +16,10 @@ from pydantic import (
     model_serializer,
 )
 
+from airflow_handoff.hitl import FINAL_KEY
 from airflow_handoff.hitl.digest import hash_question, matches_question
 from airflow_handoff.hitl.question_parts import (
     COMMENT,
-    FINAL_KEY,
     FORBIDDEN_FIELDS,
     LARGEST_INTEGER,
     MAX_COMMENT_CHARS,

@@ -11,6 +11,8 @@ from typing import Any
 
 import jsonschema
 
+from airflow_handoff.hitl import FINAL_KEY
+
 #: The longest body that a page displays.
 MAX_BODY_CHARS = 200_000
 #: Keys reserved by Airflow's serialization. A value that contains one cannot be deserialized.
@@ -22,8 +24,6 @@ SERIALIZATION_KEYS = frozenset(
 COMMENT = "comment"
 SEEN_KEY = "handoff:seen"
 RESUMES_KEY = "handoff:resumes"
-#: Sent with the form fields of a rejection that must not start another round.
-FINAL_KEY = "handoff:final"
 #: Names that no form field can have, because the Airflow UI and Handoff's endpoints use them.
 FORBIDDEN_FIELDS = frozenset({"_options", SEEN_KEY, RESUMES_KEY, FINAL_KEY})
 MAX_COMMENT_CHARS = 4_096

@@ -174,9 +174,12 @@ def describe_vote_to_voter(
     vote = state.find_vote(user)
     if vote is None or state.policy is None:
         return None
-    action = f"{name_voter(vote)} {vote.verb}"
+    verb: str = vote.verb
+    if state.offers_final_rejection and not (vote.approved or vote.final):
+        verb = "requested changes"
+    action = f"{name_voter(vote)} {verb}"
     if vote.respondent and vote.respondent.is_same_as(user):
-        action = f"you {vote.verb}"
+        action = f"you {verb}"
         if vote.on_behalf_of:
             action += f" for {vote.on_behalf_of.name}"
     missing_count = needed_approvals(state.policy) - count_filled_slots(state.policy, state.votes)

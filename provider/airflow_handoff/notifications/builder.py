@@ -30,6 +30,7 @@ from airflow_handoff.hitl.presentation import markdown, result, text
 from airflow_handoff.hitl.presentation.checklist import YOU
 from airflow_handoff.hitl.presentation.description import Circumstances, describe_request
 from airflow_handoff.hitl.presentation.earlier_attempts import EARLIER_ATTEMPTS, EarlierAttempts
+from airflow_handoff.hitl.presentation.rounds import describe_plain_rejection
 from airflow_handoff.hitl.question import APPROVE, REJECT, Question, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.notifications import content, undone
@@ -529,6 +530,8 @@ class _NotificationBuilder:
         if self.is_open and (sentence := self._description.summarize_earlier_decision()):
             mark = mark or "Asked again"
             news = (sentence, *news)
+        if self.is_open and (sentence := describe_plain_rejection(state)):
+            news = (*news, sentence)
         if delegator is not None and self._note:
             news = (*news, f"Note: {self._note}")
         if isinstance(status, Ineligible):

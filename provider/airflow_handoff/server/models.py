@@ -62,6 +62,9 @@ class _AnswerBody(BaseModel, extra="forbid"):
     comment: StrictStr | None = Field(
         None, max_length=MAX_COMMENT_CHARS, description="Saved in the audit log."
     )
+    final: StrictBool = Field(
+        default=False, description="With a rejection, ends the review instead of starting another round."
+    )
     digest: StrictStr | None = Field(
         None, max_length=128, description="The expected question digest. A mismatch returns 409."
     )

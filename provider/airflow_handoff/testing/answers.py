@@ -34,6 +34,7 @@ class _Item(BaseModel):
     by: str | None = None
     form: dict[str, Any] = Field(default_factory=dict)
     comment: str | None = None
+    final: bool = False
     map_index: int | None = None
     after: Annotated[timedelta, BeforeValidator(_parse_seconds)] = timedelta(0)
     refused: bool = False
@@ -75,6 +76,7 @@ class _Item(BaseModel):
             by=self.by,
             form=self.form,
             comment=self.comment,
+            final=self.final,
             map_index=self.map_index,
             after=self.after,
             refused=self.refused,

@@ -18,7 +18,7 @@ from airflow_handoff.exceptions import EnvironmentUnfit
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates, map_voters_to_delegators
 from airflow_handoff.hitl.fields.base import to_text
 from airflow_handoff.hitl.presentation.result import render_full_body
-from airflow_handoff.hitl.question import COMMENT, Answer, Respondent
+from airflow_handoff.hitl.question import COMMENT, FINAL_KEY, Answer, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.tables.review import CHANGES, EXCLUDED, Patch, Review
 from airflow_handoff.hitl.validation import Refused
@@ -181,6 +181,7 @@ class Human:
         by: str | Mapping[str, str] | None = None,
         form: Mapping[str, Any] | None = None,
         comment: str | None = None,
+        final: bool = False,
         map_index: int | None = None,
         after: timedelta = timedelta(0),
         refused: bool = False,
@@ -194,6 +195,7 @@ class Human:
         :param by: The respondent's user ID. Defaults to the first assignee, or ``"somebody"``.
         :param form: The form values. Omitted fields keep their defaults.
         :param comment: A comment to submit with the answer.
+        :param final: Whether a rejection ends the review instead of starting another round.
         :param map_index: Restricts the answer to one mapped task instance.
         :param after: The delay after the request opens. Earlier reminders and escalations happen first.
         :param refused: Asserts that the answer is not accepted and the request stays open.
@@ -214,6 +216,7 @@ class Human:
             refused,
             changes or {},
             exclude or {},
+            final,
         )
         self._script.answers.append(answer)
         return answer
@@ -263,10 +266,11 @@ class Human:
         by: str | Mapping[str, str] | None = None,
         form: Mapping[str, Any] | None = None,
         comment: str | None = None,
+        final: bool = False,
         map_index: int | None = None,
     ) -> ScriptedAnswer:
         """Create an item for :meth:`will_answer_in_order`. Without options, the request times out."""
-        return ScriptedAnswer(task, options, by, dict(form or {}), comment, map_index)
+        return ScriptedAnswer(task, options, by, dict(form or {}), comment, map_index, final=final)
 
     def run(
         self,
@@ -525,6 +529,8 @@ def response_of(
     values = {**defaults, **answer.form}
     if answer.comment:
         values[COMMENT] = answer.comment
+    if answer.final:
+        values[FINAL_KEY] = True
     values |= _merge_patch_values(values, answer)
     response = dagtest.Response(answer.options, values, user.model_dump())
     state = state_of(one)

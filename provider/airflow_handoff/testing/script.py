@@ -61,6 +61,7 @@ class ScriptedAnswer:
     refused: bool = False
     changes: Mapping[Any, Mapping[str, Any]] = field(default_factory=dict)
     exclude: Mapping[Any, str | None] = field(default_factory=dict)
+    final: bool = False
 
     @property
     def times_out(self) -> bool:

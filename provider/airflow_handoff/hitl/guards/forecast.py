@@ -22,7 +22,7 @@ _KNOWN_MODULES = ("airflow_handoff.operators.hitl", "airflow_handoff.operators.t
 class QuestionKind(NamedTuple):
     """The parts of a request that its routing depends on.
 
-    :param can_be_revised: Whether a rejection leads to another round instead of deciding the request.
+    :param can_be_revised: Whether every rejection leads to another round instead of deciding the request.
     :param resolved_rules: The routing of an open request, which replaces that of the serialized task.
     """
 
@@ -37,7 +37,7 @@ def classify_request(state: RequestState, dag_version_id: str) -> QuestionKind:
 
     :param dag_version_id: The version with which the task will resume. It may route differently.
     """
-    can_be_revised = state.policy is not None and state.round < state.policy.max_rounds
+    can_be_revised = state.rounds_left > 0 and not state.offers_final_rejection
     resolved_rules = None
     if state.routing is not None and state.routing_dag_version == dag_version_id:
         resolved_rules = TaskRules.parse(state.routing)

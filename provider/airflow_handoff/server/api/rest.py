@@ -18,7 +18,7 @@ from airflow_handoff._store.records import TaskKey
 from airflow_handoff.compat import settings
 from airflow_handoff.hitl.delegation import DelegationGrant
 from airflow_handoff.hitl.delivery.callback import Address, Post
-from airflow_handoff.hitl.question import APPROVE, COMMENT, REJECT
+from airflow_handoff.hitl.question import APPROVE, COMMENT, FINAL_KEY, REJECT
 from airflow_handoff.server import models
 from airflow_handoff.server.caller import JSON_ONLY, Client, LoopIteration, MapIndex, Name, User
 from airflow_handoff.server.errors import ApiError, register_error_handlers
@@ -161,6 +161,8 @@ def _build_submission(
         if COMMENT in inputs:
             raise ApiError(400, "The comment was sent twice. Set either comment or data.comment.")
         inputs[COMMENT] = body.comment
+    if body.final:
+        inputs[FINAL_KEY] = True
     return Submission(
         user, chosen_options, inputs, channel, ShownQuestion(digest=body.digest, try_number=body.try_number)
     )

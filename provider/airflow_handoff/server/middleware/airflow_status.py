@@ -9,6 +9,7 @@ from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl.delivery.links import build_request_query
 from airflow_handoff.hitl.presentation.description import Description
 from airflow_handoff.hitl.presentation.result import ENGLISH, upgrade_row_body
+from airflow_handoff.hitl.presentation.rounds import describe_plain_rejection
 from airflow_handoff.hitl.presentation.table_sums import describe_sums
 from airflow_handoff.hitl.presentation.text import escape_markdown
 from airflow_handoff.server.services.answers.shown_question import parse_task_key
@@ -51,6 +52,8 @@ def _render_status(description: Description, names: DisplayNames) -> list[str]:
         paragraphs = [f"**{_escape_line(description.describe_status(names.format_name).text)}**"]
     if sentence := description.describe_earlier_decision(names.format_name):
         paragraphs.insert(0, f"**{_escape_line(sentence)}**")
+    if description.ending is None and (sentence := describe_plain_rejection(description.state)):
+        paragraphs.append(_escape_line(sentence))
     if sentence := description.describe_uncounted_answers(names.format_name):
         paragraphs.append(f"**{_escape_line(sentence)}**")
     return [*paragraphs, *(f"**{_escape_line(line)}**" for line in describe_sums(description.sums, ENGLISH))]

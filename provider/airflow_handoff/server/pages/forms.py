@@ -10,6 +10,7 @@ import itsdangerous
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
 
+from airflow_handoff.hitl.question import FINAL_KEY, REJECT
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services import signing
 
@@ -23,6 +24,8 @@ TOKEN_LIFETIME_SECONDS = 24 * 3600
 FormData = QueryParams
 _SALT = "airflow_handoff.server.pages"
 _MAX_FIELDS = 20_000
+#: A button sends only one field, and a final rejection needs two.
+_FINAL_BUTTON = ("option", FINAL_KEY)
 
 
 class InvalidForm(ApiError):
@@ -39,9 +42,13 @@ async def read_form_data(request: Request) -> FormData:
         raise ApiError(415, "Send the form as application/x-www-form-urlencoded.")
     try:
         text = (await request.body()).decode()
-        return FormData(parse_qsl(text, keep_blank_values=True, max_num_fields=_MAX_FIELDS, errors="strict"))
+        fields = parse_qsl(text, keep_blank_values=True, max_num_fields=_MAX_FIELDS, errors="strict")
     except ValueError:
         raise ApiError(400, "The form is not valid UTF-8 or has too many fields.") from None
+    if _FINAL_BUTTON in fields:
+        fields.remove(_FINAL_BUTTON)
+        fields += [("option", REJECT), (FINAL_KEY, "true")]
+    return FormData(fields)
 
 
 def build_notice_query(

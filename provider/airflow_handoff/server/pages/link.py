@@ -22,7 +22,8 @@ from airflow_handoff._schema import entries
 from airflow_handoff._store import records
 from airflow_handoff.hitl.delivery.token import InvalidLink, LinkClaim
 from airflow_handoff.hitl.presentation.checklist import capitalize_you
-from airflow_handoff.hitl.question import APPROVE, COMMENT, REJECT
+from airflow_handoff.hitl.presentation.rounds import describe_actions
+from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.votes import describe_vote_to_voter, list_current_votes
 from airflow_handoff.server.errors import ApiError
@@ -293,7 +294,7 @@ def _render_outcome_page(
         page["current"] = find_pending_page_url(request, stored_request.record)
     state = stored_request.copy_with_vote_counted().state
     page["title"] = "This request is closed"
-    if page["status"].kind == "checking":
+    if page["status"].kind == "checking" or stored_request.is_being_revised:
         page["title"] = "This request has been answered"
     elif page["status"].kind == "pending":
         page["title"] = "This link has expired" if link.is_expired else "This link has been used"
@@ -304,7 +305,10 @@ def _render_outcome_page(
             capitalize_you(describe_vote_to_voter(state, user, has_checklist=True) or "") if vote else ""
         )
         is_valid = not link.is_expired and stored_request.copy_with_vote_counted().digest == link.claim.digest
-        page["may_reject"] = is_valid and vote is not None and vote.approved
+        if is_valid and vote is not None:
+            page["may_request_changes"] = state.offers_final_rejection and vote.approved
+            page["may_reject"] = vote.approved or (state.offers_final_rejection and not vote.final)
+            page["round_actions"] = describe_actions(state)
     return render_page(request, "outcome.html", status, page=page, who=link.claim.user.name, by_link=True)
 
 
@@ -362,9 +366,8 @@ def _build_submission(
         return form_input.build_submission(link.user, form_data, stored_request, "link")
     if form_data.getlist("option") != [REJECT]:
         raise ApiError(409, "This link has already been used to answer.", code="link_used")
-    comment = form_input.read_comment(form_data)
     expected = ShownQuestion(ti_id=link.claim.ti_id, digest=link.claim.digest)
-    values = {COMMENT: comment} if comment else {}
+    values = form_input.read_comment_and_flag(form_data)
     return Submission(link.user, (REJECT,), values, "link", expected)
 
 

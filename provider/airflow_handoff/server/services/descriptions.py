@@ -188,6 +188,8 @@ def _build_answered_ending(
     if outcome is None and isinstance(decision := request.decision_in_row, Counted):
         rules = request.state.policy if request.state and isinstance(decision, Approved) else None
         replies = list_replies(seat_votes(rules, decision.votes) if rules else decision.votes)
+        if request.is_being_revised:
+            return Ending("revising", replies)
         if isinstance(decision, Approved | Rejected):
             return Ending("approved" if isinstance(decision, Approved) else "rejected", replies)
         return _read_unrecorded_ending(request)._replace(replies=replies)

@@ -26,7 +26,15 @@ from airflow_handoff.hitl.recovery import Call
 from airflow_handoff.hitl.state import RequestState, ShownResult
 from airflow_handoff.hitl.tables.correction import Redact
 from airflow_handoff.hitl.validation import Refused
-from airflow_handoff.hitl.verdict import Approved, Counted, Decision, Rejected, apply_decision, evaluate_event
+from airflow_handoff.hitl.verdict import (
+    Approved,
+    Counted,
+    Decision,
+    Rejected,
+    Revised,
+    apply_decision,
+    evaluate_event,
+)
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.lists import approval_keys
 
@@ -356,6 +364,11 @@ class StoredRequest:
             decision, Approved | Rejected
         )
         return decision if will_reopen else None
+
+    @property
+    def is_being_revised(self) -> bool:
+        """Whether the answer in the HITL row starts another round, whose draft is not ready yet."""
+        return self.status is RequestStatus.ANSWERED and isinstance(self.decision_in_row, Revised)
 
     def copy_with_vote_counted(self) -> StoredRequest:
         """Return the request as it will be once the vote in its row is counted."""

@@ -14,7 +14,7 @@ from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.fields.numbers import format_row_count
 from airflow_handoff.hitl.presentation.result import get_correction_field_names, list_oversized_fields
-from airflow_handoff.hitl.question import COMMENT, REJECT, FormField, Question
+from airflow_handoff.hitl.question import COMMENT, FINAL_KEY, REJECT, FormField, Question
 from airflow_handoff.hitl.tables.review import Patch, Review
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
@@ -312,15 +312,19 @@ def build_submission(
     values = dict(user_input.values)
     if user_input.review and not user_input.rejects:
         values |= user_input.draft_result.patch.to_form_values(current_request.question.form)
-    if comment := read_comment(form_data):
-        values[COMMENT] = comment
+    values |= read_comment_and_flag(form_data)
     expected = ShownQuestion(ti_id=form_data.get("ti_id", ""), digest=form_data.get("digest", ""))
     return Submission(user, user_input.options, values, channel, expected)
 
 
-def read_comment(form_data: forms.FormData) -> str:
-    """Return the comment in a form."""
-    return form_data.get("comment", "").replace("\r\n", "\n").strip()
+def read_comment_and_flag(form_data: forms.FormData) -> dict[str, Any]:
+    """Return what an answer carries beside its form values: the comment, and whether it is final."""
+    values: dict[str, Any] = {}
+    if comment := form_data.get("comment", "").replace("\r\n", "\n").strip():
+        values[COMMENT] = comment
+    if FINAL_KEY in form_data:
+        values[FINAL_KEY] = True
+    return values
 
 
 def describe_unsent_changes(request: StoredRequest | None, form_data: forms.FormData) -> list[str]:

@@ -14,7 +14,7 @@ from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.presentation import result
 from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
 from airflow_handoff.hitl.presentation.status import Status
-from airflow_handoff.hitl.question import APPROVE, COMMENT, FormField, to_field_name
+from airflow_handoff.hitl.question import APPROVE, COMMENT, FINAL_KEY, FormField, to_field_name
 from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.server.pages.html import render_markdown
@@ -64,6 +64,7 @@ def build_content(
     if status.kind != "closed":
         values.update(row.params_input)
     values.pop(COMMENT, None)
+    values.pop(FINAL_KEY, None)
     listed_values = {
         name: value for name, value in values.items() if not (has_table and name in PATCH_FIELDS)
     }

@@ -23,7 +23,10 @@ def iter_details(request: StoredRequest, names: DisplayNames, formats: Formats) 
     if sentences := list(_describe_escalation(state, now, names, formats)):
         yield "Escalation", " ".join(sentences)
     if state.round > 1:
-        yield "Round", str(state.round)
+        yield (
+            "Round",
+            f"{state.round} of {state.policy.max_rounds}" if state.kind == "approval" else str(state.round),
+        )
 
 
 def _describe_escalation(

@@ -9,8 +9,9 @@ from airflow_handoff._store import records
 from airflow_handoff._text import shorten_text
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.numbers import format_count, format_row_count
+from airflow_handoff.hitl.presentation.rounds import REQUESTED_CHANGES
 from airflow_handoff.hitl.presentation.status import Status, classify_answer, describe_choice
-from airflow_handoff.hitl.question import APPROVE, REJECT, Respondent
+from airflow_handoff.hitl.question import APPROVE, FINAL_KEY, REJECT, Respondent
 from airflow_handoff.hitl.tables.review import Patch, Review
 from airflow_handoff.server.pages.table import index, sums
 from airflow_handoff.server.services.answers.validation import Submission
@@ -71,8 +72,10 @@ def describe_next_approvers(request: StoredRequest) -> str:
     return f"{status.text.removesuffix('.')}." if status.kind == "pending" else ""
 
 
-def _describe_action(request: StoredRequest, options: Sequence[str]) -> str:
+def _describe_action(request: StoredRequest, options: Sequence[str], *, is_final: bool = False) -> str:
     """Return the words between "you" and the subject."""
+    if REJECT in options and request.state and request.state.offers_final_rejection and not is_final:
+        return f"{REQUESTED_CHANGES} to"
     action = shorten_text(describe_choice(options), 100)
     if classify_answer(options) != "answered":
         return action
@@ -98,7 +101,8 @@ def confirm_answer(request: StoredRequest, answer: Submission, formats: Formats)
     if table and APPROVE in options and (rows := index.load_table(request.record, table)):
         patch = Patch.from_form_values(answer.params_input)
         subject = f"{describe_released_rows(rows.review, patch, formats)} of {subject}"
-    sentence = f"you {_describe_action(request, options)} {subject}"
+    action = _describe_action(request, options, is_final=FINAL_KEY in answer.params_input)
+    sentence = f"you {action} {subject}"
     if APPROVE in options and needs_validation(request, options):
         sentence += ", which counts if its values are valid"
     record = records.read_attempt(request.record.ti_id)

@@ -23,6 +23,7 @@ from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.masking import mask_correction
 from airflow_handoff.hitl.presentation import channels
 from airflow_handoff.hitl.presentation.result import ENGLISH
+from airflow_handoff.hitl.presentation.rounds import REQUESTED_CHANGES
 from airflow_handoff.hitl.presentation.status import classify_answer, describe_choice
 from airflow_handoff.hitl.question import REJECT, Vote, extract_comment
 from airflow_handoff.hitl.state import ShownTable
@@ -328,6 +329,8 @@ class _AnswerAnnotator:
 def describe_logged_action(log_entry: AnyLogEntry) -> str:
     """Describe what the user of an audit log entry did."""
     match log_entry.details:
+        case kinds.Answer(final=False):
+            return REQUESTED_CHANGES
         case kinds.Answer(chosen_options=options):
             return describe_choice(options or ())
         case kinds.Withdrawn():
@@ -441,7 +444,7 @@ def _convert_stored_votes(outcome: Outcome, describe_changes: ChangeDescriber) -
         votes = [Vote.model_validate(outcome["answer"])]
     rejecting_users = [vote.respondent for vote in votes if not vote.approved]
     for vote in map(Vote.model_validate, outcome.get("earlier") or ()):
-        is_replaced = vote.changed and vote.respondent in rejecting_users
+        is_replaced = vote.approved and vote.changed and vote.respondent in rejecting_users
         note = "not counted" if is_replaced else "asked again after a change"
         yield replace(_convert_vote(vote, describe_changes), notes=[note], is_void=True)
     for vote in votes:

@@ -40,6 +40,7 @@ from airflow_handoff.server.pages.request import (
     content,
     details,
     receipt,
+    rounds,
     stages,
     timeline,
 )
@@ -123,6 +124,8 @@ def build_page(
         page["at_deadline"] = _describe_deadline_effect(request, description)
         page["details"] = list(details.iter_details(request, names, formats))
         page |= _build_pending_content(request, user, allowed_options)
+        if request.state and request.state.policy and request.state.policy.max_rounds > 1:
+            page |= rounds.build_actions(Viewer(user).check_access(request))
         page |= _build_input_content(page, user, formats, form_data, error)
         page["masked_fields"] = content.list_secret_fields(request) if page["read_only"] else []
         page["enter_submits"] = _has_single_input_and_button(page)
@@ -236,7 +239,7 @@ def _choose_status(request: StoredRequest, description: Description, names: Disp
 
 def _build_closed_content(request: StoredRequest, status: Status) -> dict[str, Any]:
     """Return whether to watch a request that may open again, or else the drafts that are obsolete."""
-    if status.kind == "checking":
+    if status.kind == "checking" or request.is_being_revised:
         return {"refresh": True}
     is_final = request.status in (RequestStatus.ANSWERED, RequestStatus.OVER)
     return {"obsolete_drafts": browser_storage.build_key_prefix(request.record) if is_final else ""}
@@ -353,7 +356,7 @@ def _describe_comment_rule(request: StoredRequest) -> str:
         return "optional"
     rule = request.state.policy.comment
     if rule == "required_on_reject":
-        return "required to reject"
+        return "required unless you approve" if request.state.offers_final_rejection else "required to reject"
     return rule or "optional"
 
 

@@ -38,7 +38,7 @@
     form.addEventListener("submit", (event) => {
       // Browsers submit a partly entered date as empty, which would clear an optional field.
       const partial = [...form.elements].find((control) => control.validity.badInput);
-      if (status.isConnected || (partial && event.submitter?.value !== "Reject")) {
+      if (status.isConnected || (partial && !["Reject", "handoff:final"].includes(event.submitter?.value))) {
         event.preventDefault();
         partial?.closest("[popover]")?.togglePopover(true);
         partial?.reportValidity();

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from airflow_handoff.hitl.fields import display
-from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.hitl.question import FINAL_KEY, Respondent
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.hitl.tables.sums import describe_skipped
 from airflow_handoff.server.pages.drafts.form_input import FormInput
@@ -23,6 +23,7 @@ def build_summary(user_input: FormInput, user: Respondent) -> dict[str, Any]:
     )
     table = _build_table_summary(user_input, user_input.table) if user_input.table else {}
     is_changed = bool(fields or table.get("groups") or user_input.draft_result.errors or form.list_errors())
+    is_final = FINAL_KEY in user_input.form_data
     cancelled_approvers = []
     if state is not None and is_changed and not user_input.rejects:
         own_vote = state.find_vote(user)
@@ -33,6 +34,10 @@ def build_summary(user_input: FormInput, user: Respondent) -> dict[str, Any]:
         **table,
         "option": user_input.options[0],
         "rejects": user_input.rejects,
+        "is_final": is_final,
+        "requests_changes": user_input.rejects
+        and bool(state and state.offers_final_rejection)
+        and not is_final,
         "fields": fields,
         "is_changed": is_changed,
         "cancels": cancelled_approvers,
