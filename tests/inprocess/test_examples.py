@@ -262,3 +262,17 @@ def test_agent_tool_approval(human: Human, monkeypatch: pytest.MonkeyPatch) -> N
     run = human.run(EXAMPLES / "agent_tool_approval.py")
     assert (run.state, "denied" in run.xcom("support")) == ("success", True)
     assert "refunded" not in run.xcom("support")
+
+
+@pytest.mark.skipif(not HAS_REGIONS, reason="Pydantic AI is installed with the newest Airflow only")
+@pytest.mark.full
+def test_support_reply(human: Human) -> None:
+    """The second draft is sent, and a final rejection needs no further round."""
+    human.will("reply", "Reject", by="ada", comment="Sooner.")
+    human.will("reply", "Approve", by="ada")
+    human.will("reply", "Approve", by="bob")
+    run = human.run(EXAMPLES / "support_reply.py")
+    assert run.xcom("send") == run.asked_by("reply")[-1].body
+
+    human.will("reply", "Reject", comment="This is spam.", final=True)
+    assert human.run(EXAMPLES / "support_reply.py").states["send"] == "skipped"

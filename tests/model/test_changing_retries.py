@@ -59,7 +59,7 @@ def test_rule_does_not_override_a_correction(airflow):
 def test_rule_does_not_override_a_request_for_changes_after_revise_has_raised(airflow):
     history = start(airflow, features={"revises": True})
     history.take_step(Step("object", ("rule",), "own_code"))
-    assert (history.shown.is_revised, history.is_pending()) == (True, True)
+    assert (history.shown.round, history.is_pending()) == (2, True)
 
 
 @pytest.mark.parametrize(
@@ -216,12 +216,13 @@ def test_recorded_timeout_survives_its_worker(airflow, on_timeout, state):
 
 
 @pytest.mark.full
-def test_log_says_why_an_approved_draft_is_asked_again(airflow, capfd):
+def test_log_says_why_an_approved_draft_is_asked_again(airflow, monkeypatch, capfd):
+    monkeypatch.delitem(worker_calls._CALLS_WITH_ARGUMENT, keys.Call.DRAFTS)  # As in an earlier API server.
     history = start(airflow, features={"revises": True})
     history.take_step(Step("object"))
     history.answer("Approve", 100, user="bob")
     history.take_step(Step("wait", ("revision",), "kill"))
-    assert (history.is_pending(), history.shown.is_revised) == (True, True)
+    assert (history.is_pending(), history.shown.round) == (True, 2)
     assert "The earlier answer of bob does not count, because the question has changed" in "".join(
         capfd.readouterr()
     )

@@ -30,3 +30,10 @@ def test_no_work_runs_against_a_user_in_any_shape(airflow):
     reached = sum((result.reached for result in results), Counter())
     changes = {name for names in plans.CHANGES.values() for name in names}
     assert {"work by person", "work by rule", "work by timeout", "killed", *changes} - reached.keys() == set()
+
+
+@pytest.mark.full
+def test_no_draft_of_a_model_is_lost(airflow):
+    results = [search.run(airflow, plan) for plan in SELECTION[:150] if plan.features.get("model")]
+    assert not any(result.failure for result in results), "\n".join(result.report for result in results)
+    assert sum(result.reached["kept draft"] for result in results) > 0

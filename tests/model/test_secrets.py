@@ -67,6 +67,12 @@ def read_answers(run):
     return [json.loads(row["extra"]) for row in rows if row["event"] == "handoff_answer"]
 
 
+def read_drafts(run):
+    """Return the encrypted text of each kept draft."""
+    rows = audit_log.read_raw_entries(run.dag_id, 0, 1000)
+    return [json.loads(row["extra"])["encrypted"] for row in rows if row["event"] == "handoff_draft"]
+
+
 @pytest.mark.compat
 def test_markers_are_exactly_where_the_manual_says(tools):
     request = MarkedRequest(tools, "fields", "journey")
@@ -146,6 +152,19 @@ def test_a_corrected_cell_is_masked_before_and_after_the_task_resumes(airflow):
     assert run.paid[0][0]["secret_price"] == 731.25
 
 
+@pytest.mark.full
+@pytest.mark.parametrize("shape", SHAPES)
+def test_no_marker_leaks_from_a_revised_draft(tools, shape):
+    def revise(context, comment, review):
+        return Question(result=review.result)
+
+    request = MarkedRequest(tools, shape, "revised", revise=revise)
+    request.take_steps("correct ada", "reject bob", "approve ada", "retry bob")
+    assert not request.list_leaks(), "\n".join(request.list_leaks())
+    assert request.url in str(request.run.paid)
+    assert read_drafts(request.run) == []
+
+
 def test_an_answer_to_a_standard_operator_is_masked(airflow):
     params = {"password": Param("", type="string")}
     run = Payments(airflow, lambda: HITLEntryOperator(task_id="ask", subject="Log in", params=params))
@@ -213,9 +232,15 @@ def run_recipe(command, run):
 def test_the_recipes_erase_every_marker(tools, scope):
     other = Review(tools.airflow, "Stays")
     other.approve("ada")
-    request = MarkedRequest(tools, "table", scope)
+
+    def revise(context, comment):
+        return Question(result={"rows": [{"name": "A", "salary": request.salary, "token": None}]})
+
+    request = MarkedRequest(tools, "table", scope, revise=revise)
     request.mistype("ada")
     request.correct("ada")
+    request.reject("bob")
+    request.approve("ada")
     request.retry("bob")
     run = request.run
     # Files are compressed and copies encrypted, so their names and texts stand for the markers in them.
@@ -223,6 +248,7 @@ def test_the_recipes_erase_every_marker(tools, scope):
     markers = [
         *request.kind_by_marker,
         answer["encrypted"],
+        read_drafts(run)[0],
         answer["question"]["table"]["proposed"]["sha256"],
     ]
     assert list_tables_with(markers) > {"log"}

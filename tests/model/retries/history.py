@@ -81,6 +81,7 @@ class History:
         self.advance(step.failure)
         if not self.has_changed and step.event != "clear":
             self.check_nobody_is_asked_twice(step, before, self.responses[count:])
+            self.check_draft_was_kept(before, self.responses[count:])
 
     # -- What users do
 
@@ -219,7 +220,7 @@ class History:
         )
         self.log.append(f"  {self.shown}")
         item = self.shown.item
-        if not is_same_attempt or (previous.item, previous.is_revised) != (item, self.shown.is_revised):
+        if not is_same_attempt or (previous.item, previous.round) != (item, self.shown.round):
             self.opened_overdue[item] = self.is_overdue()
         if self.opened_overdue[item]:
             self.timed_out_items.add(item)
@@ -253,6 +254,9 @@ class History:
             self.log.append(f"  {work}")
             self.reached[f"work by {cause}"] += 1
             oracle.check_work(work, self.responses)
+            if cause == "person" and (draft := self.world.released_draft):
+                approved = [one.shown.text for one in self.responses if one.option == "Approve"]
+                require(any(f"{draft} As of" in text for text in approved), "another draft released", draft)
         self.checked_work = len(self.world.work)
 
     def find_cause(self, item):
@@ -282,6 +286,14 @@ class History:
         if self.plan.shape == "ask" and self.is_pending():
             require(self.shown.item >= before.item, "asked twice", self.shown)
         self.check_honest_work_ran(step, before)
+
+    def check_draft_was_kept(self, before, new_responses):
+        """A revised or rejected draft is shown again, or is the one that the next round builds on."""
+        is_kept = before.round > 1 or any(one.option == "Reject" for one in new_responses)
+        if self.plan.features.get("model") and is_kept and self.is_pending():
+            self.reached["kept draft"] += self.shown.try_number > before.try_number
+            subject = before.text.partition(" As of")[0]
+            require(subject in self.shown.text, "draft lost", f"{before} became {self.shown}")
 
     def check_honest_work_ran(self, step, before):
         """If nobody has ever objected, a timeout that continues starts the work."""

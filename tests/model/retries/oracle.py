@@ -33,9 +33,9 @@ class Shown:
         return self.text, self.amount, self.options
 
     @property
-    def is_revised(self):
-        """Whether it is the second draft."""
-        return self.text.startswith("Revised")
+    def round(self):
+        """The number of its draft, starting at 1."""
+        return self.text.count("Revised") + 1
 
 
 @dataclass(frozen=True)
@@ -129,12 +129,12 @@ def _is_counted_correction(answer, shown):
 
 
 def _was_honored(response, responses, work):
-    """A timeout may approve a second draft, and over rejections that are too few to decide."""
+    """A timeout may approve a later draft, and over rejections that are too few to decide."""
     if work.shown is None or response.kind == "withdrawal":
         return False
-    if work.shown.is_revised and not response.shown.is_revised:
+    if work.shown.round > response.shown.round:
         return True
     same_attempt = [one for one in responses if one.shown.try_number == response.shown.try_number]
-    same_round = [one for one in same_attempt if one.shown.is_revised == response.shown.is_revised]
+    same_round = [one for one in same_attempt if one.shown.round == response.shown.round]
     was_rejected = any(one.ends_round for one in same_round if one.kind == "answer")
     return (response.user, "Reject") in work.shown.votes and not was_rejected

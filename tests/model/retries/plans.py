@@ -36,7 +36,7 @@ class Step:
 class Plan:
     """One history.
 
-    :param features: the arguments of the request that stay the same.
+    :param features: the arguments of the request that stay the same. With ``model``, no draft is repeated.
     :param initial: the values that the world has at first, unless they are the usual ones.
     """
 
@@ -59,6 +59,9 @@ def generate_plans(seed, short=False):
             changes = tuple(name for name in changes if name not in ("body", "subject", "amount"))
         count = choose.randint(1, 2) if short else choose.randint(2, 6)
         steps = [_choose_step(choose, changes) for _ in range(count + 2 * (shape == "ask"))]
+        if features.get("revises") and choose.random() < 0.7:
+            features["model"] = True
+            steps[:0] = [_choose_step(choose, (), ("object",)) for _ in range(choose.randint(1, 2))]
         yield Plan(seed, number, shape, features, initial, tuple(steps), short)
 
 
@@ -79,8 +82,8 @@ def _choose_request(choose, shape):
     return features, initial
 
 
-def _choose_step(choose, changes):
-    event = choose.choice(_EVENTS)
+def _choose_step(choose, changes, events=_EVENTS):
+    event = choose.choice(events)
     failure = choose.choice(FAILURES) if choose.random() < 0.7 else None
     is_new_attempt = failure or event == "clear"
     count = choose.choice((0, 1, 1, 1, 2, 3)) if changes and is_new_attempt else 0

@@ -30,6 +30,8 @@ class World:
     :param asking: the invoice of the latest ``ask()`` call.
     :param respondents: who has answered for each invoice, or ``None`` for the defaults.
     :param work: the item, option and amount of each piece of work that has run.
+    :param model_calls: how often the model was called. Each draft has the number of its call.
+    :param released_draft: the draft that the latest work has received.
     """
 
     rule: bool = False
@@ -49,6 +51,8 @@ class World:
     asking: int | None = None
     respondents: dict = field(default_factory=dict)
     work: list[tuple] = field(default_factory=list)
+    model_calls: int = 0
+    released_draft: str | None = None
 
     def change(self, name, choose, last_user):
         """Change one input. Most can return to an earlier value."""
@@ -73,6 +77,13 @@ class World:
             case "defaults":
                 self.continues = not self.continues or choose.random() < 0.5
                 self.default = choose.choice(("pay", "hold"))
+
+    def call_model(self):
+        """Return a draft that no other call returns, or fail in one of four calls."""
+        self.model_calls += 1
+        if self.model_calls % 4 == 3:
+            raise ConnectionError("429 Too Many Requests")
+        return f"[draft {self.model_calls}]"
 
     def raise_if_told(self, name, *_):
         """Fail once."""
@@ -122,6 +133,15 @@ def _describe_question(world):
     return {"subject": f"Pay? ({world.subject})", "body": f"As of {world.body} o'clock"}
 
 
+def _build_draft(plan, world, **fields):
+    if plan.features.get("model"):
+        draft = world.call_model()
+        fields["subject"] += f" {draft}"
+        if "result" in fields:
+            fields["result"]["draft"] = draft
+    return Question(**fields)
+
+
 def _list_approval_arguments(plan, world):
     if not plan.features["policy"]:
         return {"defaults": "Approve" if world.continues else "Reject"}
@@ -129,7 +149,8 @@ def _list_approval_arguments(plan, world):
     def revise(context, comment):
         world.raise_if_told("own_code")
         result = {} if plan.shape == "operator" else {"result": {"amount": world.amount - 5}}
-        return Question(subject=f"Revised: {context['task'].subject} ({world.revision})", **result)
+        subject = f"Revised: {context['task'].subject} ({world.revision})"
+        return _build_draft(plan, world, subject=subject, **result)
 
     arguments = {
         "approve_if": lambda context: world.rule or context["ti"].map_index == 0,
@@ -137,17 +158,21 @@ def _list_approval_arguments(plan, world):
         "required_approvals": world.quorum,
         "required_rejections": world.rejections,
     }
-    return arguments | ({"revise": revise, "max_rounds": 2} if plan.features["revises"] else {})
+    max_rounds = 3 if plan.features.get("model") else 2
+    return arguments | ({"revise": revise, "max_rounds": max_rounds} if plan.features["revises"] else {})
 
 
 def _add_approval(plan, world, arguments):
     @task
     def pay(result, ti=None):
         if result.get("item", MAP_INDEX) == MAP_INDEX:
+            world.released_draft = result.get("draft")
             world.work.append((None, "Approve", result.get("params_input", result)["amount"]))
 
     def propose(item=MAP_INDEX):
-        return Question(**_describe_question(world), result={"amount": world.amount, "item": item})
+        return _build_draft(
+            plan, world, **_describe_question(world), result={"amount": world.amount, "item": item}
+        )
 
     if plan.shape == "operator":
         params = {"amount": Param(world.amount, type="integer")}

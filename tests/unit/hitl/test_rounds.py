@@ -1,0 +1,124 @@
+"""Final rejections, and what ``revise`` is told."""
+
+from __future__ import annotations
+
+import functools
+from datetime import datetime, timezone
+
+import pytest
+from msgspec.structs import replace
+
+from airflow_handoff._request.revise_call import call_revise, takes_review
+from airflow_handoff.hitl.policy import Rules
+from airflow_handoff.hitl.presentation import rounds
+from airflow_handoff.hitl.question import FINAL_KEY, Answer, FormField, Question, Respondent
+from airflow_handoff.hitl.rounds import list_comments
+from airflow_handoff.hitl.state import RequestState, Revisions
+from airflow_handoff.hitl.validation import Refused
+from airflow_handoff.hitl.verdict import Counted, Rejected, Revised, apply_decision, evaluate_event
+
+NOW = datetime(2027, 1, 4, tzinfo=timezone.utc)
+ANNOUNCED = Revisions(takes_review=True)
+ACTIONS = {
+    "changes": ("Reject", {}),
+    "edits": ("Reject", {"text": "edited"}),
+    "rejects": ("Reject", {FINAL_KEY: True}),
+    "corrects": ("Approve", {"text": "corrected"}),
+    "approves-finally": ("Approve", {FINAL_KEY: True}),
+    "sends-text": ("Reject", {FINAL_KEY: "false"}),
+}
+
+
+def play(steps, revisions=ANNOUNCED, **rules):
+    form = {"text": FormField("text", has_default=True, value="draft")}
+    question = Question(subject="Send?", options=("Approve", "Reject"), form=form)
+    policy = Rules(**{"max_rounds": 3, "required_approvals": 2} | rules)
+    state = RequestState(
+        approval_key="a", kind="approval", question=question, policy=policy, revisions=revisions
+    )
+    for step in steps.split(", "):
+        user, action = step.split()
+        option, values = ACTIONS[action]
+        answer = Answer(
+            chosen_options=(option,),
+            params_input=values,
+            respondent=Respondent.from_value(user),
+            comment=step,
+        )
+        decision = evaluate_event(state, answer, NOW)
+        if isinstance(decision, Revised):
+            decision = replace(decision, question=question)
+        state = RequestState.from_kwargs(apply_decision(state, decision, NOW).to_kwargs())
+    return state, decision
+
+
+@pytest.mark.parametrize(
+    ("steps", "arguments", "expected"),
+    [
+        ("ada changes", {}, Revised),
+        ("ada rejects", {}, Rejected),
+        ("ada changes, ada changes, ada changes", {}, Rejected),
+        ("ada rejects", {"required_rejections": 2}, Counted),
+        ("ada rejects, bob changes", {"required_rejections": 2}, Revised),
+        ("ada changes, bob rejects", {"required_rejections": 2}, Revised),
+        ("ada changes, ada rejects, bob rejects", {"required_rejections": 2}, Rejected),
+        ("ada rejects, ada rejects", {"required_rejections": 2}, Refused),
+        ("ada rejects, ada changes", {"required_rejections": 2}, Refused),
+        ("ada approves-finally", {}, Refused),
+        ("ada sends-text", {}, Refused),
+        ("ada rejects", {"revisions": None}, Refused),
+        ("ada changes", {"revisions": None}, Revised),
+        ("ada rejects", {"revisions": None, "max_rounds": 1}, Rejected),
+    ],
+)
+def test_a_rejection_is_final_if_enough_votes_say_so(steps, arguments, expected):
+    assert type(play(steps, **arguments)[1]) is expected
+
+
+def test_the_flag_is_no_form_value_and_is_stored_only_if_set():
+    final, plain = play("ada rejects, bob changes", required_rejections=3)[0].votes
+    assert (final.final, final.params_input, final.changed) == (True, {"text": "draft"}, {})
+    assert "final" not in plain.model_dump() | plain.plain.model_dump()
+
+
+@pytest.mark.parametrize(
+    ("revisions", "edits"), [(ANNOUNCED, {"text": ("draft", "edited")}), (Revisions(), {})]
+)
+def test_only_the_deciding_rejection_passes_on_its_edits(revisions, edits):
+    state, _ = play("ada edits, bob edits", revisions, required_rejections=2)
+    assert [vote.changed for vote in state.earlier] == [{}, edits]
+
+
+def test_each_comment_has_its_round():
+    steps = "ada changes, bob corrects, ada changes, cleo edits, ada changes, bob corrects"
+    state, _ = play(steps, required_rejections=2)
+    comments = list_comments(state, state.votes)
+    assert [comment.text for comment in comments] == steps.split(", ")
+    assert [comment.round for comment in comments] == [1, 1, 1, 1, 2, 2]
+
+
+@pytest.mark.parametrize("revisions", [ANNOUNCED, None])
+def test_messages_mention_a_final_rejection_only_if_the_task_accepts_it(revisions):
+    sentence = rounds.describe_plain_rejection(play("ada changes", revisions)[0])
+    assert "1 round left" in sentence
+    assert ("end the review" in sentence) == (revisions is not None)
+
+
+def decorate(function, **supplied):
+    return functools.wraps(function)(lambda *args, **kwargs: function(*args, **kwargs, **supplied))
+
+
+@pytest.mark.parametrize(
+    ("function", "expected"),
+    [
+        (lambda context, comment: comment, "comment"),
+        (lambda context, comment, tone="dry": tone, "dry"),
+        (lambda *arguments: len(arguments), 2),
+        (lambda context, comment, feedback: feedback, "review"),
+        (lambda context, comment, *, review: review, "review"),
+        (decorate(lambda context, comment, review: review), "review"),
+        (decorate(lambda context, comment, session: session, session="session"), "session"),
+    ],
+)
+def test_revise_gets_the_review_only_if_it_requires_it(function, expected):
+    assert call_revise(function, {}, "comment", "review" if takes_review(function) else None) == expected
