@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 
 from airflow_handoff.compat.errors import AirflowFailException
@@ -14,6 +14,8 @@ class Turns:
 
     def __init__(self) -> None:
         self._lock = threading.RLock()
+        self._turn_ended = threading.Condition(self._lock)
+        self._first_thread = threading.current_thread()
         self._locks_by_name: dict[str, threading.RLock] = {}
         self._suspension: BaseException | None = None
 
@@ -23,7 +25,22 @@ class Turns:
         with self._lock:
             if self._suspension is not None:
                 raise self._suspension
-            yield
+            try:
+                yield
+            finally:
+                self._turn_ended.notify_all()
+
+    @property
+    def is_other_thread(self) -> bool:
+        """Whether the caller is outside the thread that runs the task's function."""
+        return threading.current_thread() is not self._first_thread
+
+    def admit_others_until(self, is_done: Callable[[], bool], seconds: float) -> bool:
+        """Give up the turn until *is_done* is true, and return whether that has happened in time."""
+        is_in_time = self._turn_ended.wait_for(lambda: self._suspension is not None or is_done(), seconds)
+        if self._suspension is not None:
+            raise self._suspension
+        return is_in_time
 
     @contextmanager
     def pause_turn(self) -> Iterator[None]:

@@ -26,6 +26,7 @@ class QuestionRecord(TypedDict, total=False):
     #: This and the digest of the subject and the body are missing in format version 1.
     subject: str
     digest: str
+    #: Present only if a replay has given the answer to a call with another subject or body.
     is_change_reported: bool
     #: The earlier calls that had the same name, subject and body in the run that asked this question.
     twins: list[int]

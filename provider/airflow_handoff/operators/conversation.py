@@ -59,6 +59,8 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
+#: How long a call from another thread waits for one that matches the answered question exactly.
+_MATCH_SECONDS = 3.0
 _READ_DATA_ONCE = 'Read data that can change in once(), as in invoices = once("load", read_invoices).'
 
 
@@ -76,7 +78,7 @@ class QuestionsChanged(HandoffError, AirflowFailException):
         super().__init__(
             f"Question {position} of this task changed after it was asked: {what} A function that "
             "calls ask() must ask the same questions in the same order on every run. If concurrent calls "
-            "can change their order, ask before you start them. "
+            "can change their order, run them in sequence or ask before you start them. "
             f"{_READ_DATA_ONCE} Clear the task to start over."
         )
         self.position = position
@@ -161,12 +163,14 @@ class Conversation:
             return self._answer_question(name, question, strict)
 
     def _answer_question(self, name: str | None, question: Question, strict: bool | None) -> AskedAnswer:
+        params = modelform.convert_form_to_params(question.form)
+        current = replay.build_record(name, question.subject, question.body, question.options, params)
+        if self.turns.is_other_thread:
+            self._let_matching_calls_pass(current, strict)
         if self.failure is not None:
             raise self.failure
         self.position += 1
-        params = modelform.convert_form_to_params(question.form)
         self.model = _find_form_model(question.form)
-        current = replay.build_record(name, question.subject, question.body, question.options, params)
         self.calls.append((current, _describe_initial_values(params)))
         if self.position > len(self.answered):
             self._ask_now(current | self._find_twins(), Question(**{**question.said(), "form": params}))
@@ -194,6 +198,17 @@ class Conversation:
         asked_answer._strict = strict
         return asked_answer
 
+    def _let_matching_calls_pass(self, current: QuestionRecord, strict: bool | None) -> None:
+        """Wait while the next answer may belong to a call in another thread, because threads race."""
+        while self.failure is None and self.position < len(self.answered):
+            seconds = _choose_wait(current, self.answered[self.position :], strict)
+            if not seconds or not self._wait_for_next_position(seconds):
+                return
+
+    def _wait_for_next_position(self, seconds: float) -> bool:
+        position = self.position
+        return self.turns.admit_others_until(lambda: self.position != position, seconds)
+
     def _check_question(self, recorded: QuestionRecord, current: QuestionRecord, strict: bool | None) -> None:
         """Raise :class:`QuestionsChanged` if the recorded answer must not apply to this question."""
         content_change = replay.describe_content_change(recorded, current)
@@ -216,6 +231,8 @@ class Conversation:
         if content_change and strict is None and not recorded.get("is_change_reported"):
             self._report_change(content_change)
             recorded["is_change_reported"] = True
+        elif content_change:
+            recorded.setdefault("is_change_reported", False)
 
     def _report_change(self, change: str) -> None:
         log.warning(
@@ -341,6 +358,22 @@ class Conversation:
             raise QuestionsChanged(self.position + 1, f"{missing!r} is no longer asked.")
 
 
+def _choose_wait(current: QuestionRecord, remaining: Sequence[QuestionRecord], strict: bool | None) -> float:
+    """Return how many seconds a call waits before it takes the first of the *remaining* answers."""
+    recorded, *later_records = remaining
+    has_same_identity = replay.describe_identity_change(recorded, current) is None
+    if has_same_identity and replay.describe_content_change(recorded, current) is None:
+        return 0
+    if (
+        not has_same_identity
+        or strict
+        or any(replay.shows_same_text(later, current) for later in later_records)
+    ):
+        return 2 * _MATCH_SECONDS  # It would fail the task, so a call with a new timestamp must go first.
+    # No call has matched in an earlier replay either. Waiting again would add up in a long conversation.
+    return 0 if "is_change_reported" in recorded else _MATCH_SECONDS
+
+
 def _describe_initial_values(params: Mapping[str, Any]) -> str:
     return repr([getattr(param, "value", param) for param in params.values()])
 
@@ -372,7 +405,7 @@ def ask(
     """Request user input from inside a ``@task.asking`` function.
 
     The task waits without occupying a worker. After the answer, the function runs again from the start.
-    Concurrent calls are asked in turn, and must come in the same order each time.
+    Concurrent calls are asked in turn. Give each its own *name*, so that none can get another's answer.
 
     :param subject: The title of the request.
     :param name: Identifies the question when the function runs again. Defaults to the subject, which must

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from contextvars import copy_context
 from datetime import timedelta
 from functools import partial
 
@@ -12,6 +15,7 @@ import anyio
 import pytest
 from tests.unit.operators.conversations import AskingRun
 
+from airflow_handoff._request.turns import Turns
 from airflow_handoff.decorators import NotAsking, QuestionsChanged, ask, once
 from airflow_handoff.operators.hitl import HumanTimeout
 
@@ -155,3 +159,68 @@ def test_function_of_once_can_wait_for_a_thread_that_asks(driver):
     run = AskingRun(driver, lambda: once("agent", partial(run_in_threads, partial(ask, "Pay?"))))
     run.answer()
     assert run.outcome.state == "success"
+
+
+@pytest.fixture
+def waits(monkeypatch):
+    """The seconds for which each call was willing to let others pass."""
+    seconds_by_call = []
+    admit_others_until = Turns.admit_others_until
+
+    def record_wait(turns, is_done, seconds):
+        seconds_by_call.append(seconds)
+        return admit_others_until(turns, is_done, seconds)
+
+    monkeypatch.setattr(Turns, "admit_others_until", record_wait)
+    return seconds_by_call
+
+
+@pytest.mark.parametrize("strict", [None, False, True])
+@pytest.mark.parametrize("has_names", [False, True])
+def test_threads_that_change_their_order_get_their_own_answers(driver, monkeypatch, strict, has_names):
+    """Each thread starts once the one before it is inside ask(), and each replay has another order."""
+    orders = iter(["ABC", "CBA", "BCA", "CBA"])
+    refunded = []
+    has_turn = threading.Semaphore(0)
+    take_turn = Turns.take_turn
+
+    @contextmanager
+    def announce_turn(turns):
+        with turns._lock:
+            has_turn.release()
+            with take_turn(turns):
+                yield
+
+    def refund(order):
+        name = order if has_names else None
+        if ask("Allow this refund?", name=name, body=order, options=["Yes", "No"]).choice == "Yes":
+            refunded.append(order)
+
+    def run_tools():
+        futures = []
+        with ThreadPoolExecutor(3) as pool:
+            for order in next(orders):
+                futures.append(pool.submit(copy_context().run, refund, order))
+                assert has_turn.acquire(timeout=WAIT_SECONDS)
+        return [future.result() for future in futures]
+
+    monkeypatch.setattr(Turns, "take_turn", announce_turn)
+    run = AskingRun(driver, run_tools, strict=strict)
+    for _ in "ABC":
+        run.answer("Yes" if run.supervisor.row.body == "A" else "No")
+    assert (run.outcome.state, set(refunded), run.notes) == ("success", {"A"}, [])
+
+
+@pytest.mark.parametrize("strict", [None, False])
+def test_a_lone_thread_with_a_timestamp_waits_once_for_each_answer(driver, monkeypatch, waits, strict):
+    """No call ever matches exactly."""
+    monkeypatch.setattr("airflow_handoff.operators.conversation._MATCH_SECONDS", 0.01)
+    clock = itertools.count()
+
+    def run_tool():
+        return [ask("Allow?", body=f"At {next(clock)}", options=TOOLS).choice for _ in TOOLS]
+
+    run = AskingRun(driver, lambda: asyncio.to_thread(run_tool), strict=strict)
+    for option in TOOLS:
+        run.answer(option)
+    assert (run.result, len(waits)) == (list(TOOLS), len(TOOLS))
