@@ -293,7 +293,7 @@ def test_answer_does_not_move_to_another_item_of_a_literal_list(airflow, items, 
         run.answer("ask", "Reject", index=2)
     assert run.paid == paid
     if not paid:
-        assert "its answer was about another item" in run.note("pay/0")
+        assert "its answer may be about another item" in run.note("pay/0")
         run.clear("ask", include_downstream=True)
         run.answer("ask", "Reject", index=0)
         run.answer("ask", "Approve", index=1)

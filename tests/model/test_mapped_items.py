@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 from airflow.models import DagRun, TaskInstance
 from airflow.models.dag_version import DagVersion
+from airflow.sdk import task_group
 from airflow.utils.session import create_session
-from dev.payments import Payments
+from dev.payments import Payments, invoices, pay, review
 from sqlalchemy import delete, update
 from tests.model.generated.edits.items import FORMS, ItemHistory, ItemPlan, build_regions
 from tests.tiers import mark_full
 
 from airflow_handoff._store import dags
+from airflow_handoff.operators.hitl import ApprovalOperator
 
 BEFORE, SORTED = ("us", "eu"), ("eu", "us")
 
@@ -101,3 +105,32 @@ def test_rejected_item_runs_after_it_is_cleared_and_approved(airflow, form, user
     run.clear(["ask", 1], "pay", user=user).raise_for_status()
     run.answer("ask", "Approve", index=1)
     assert (run.paid, run.state("pay", 0)) == (["eu"], "skipped")
+
+
+def test_the_advice_in_a_rejected_items_note_pays_each_item_once(airflow):
+    def build():
+        items = invoices()
+        ApprovalOperator.partial(task_id="ask").expand(subject=items) >> pay.expand(value=items)
+
+    run = Payments(airflow, build)
+    answer_all(run, "Reject", "Approve", "Approve")
+    advice = re.search(r"clear map index (\d) of (\w+) and (\w+),.* without Downstream", run.note("pay/0"))
+    index, *task_ids = advice.groups()
+    assert run.clear(*([task_id, int(index)] for task_id in task_ids)).is_success
+    run.answer("ask", "Approve", index=0)
+    assert sorted(run.paid) == ["A", "B", "C"]
+
+
+@pytest.mark.full
+@pytest.mark.compat
+def test_a_rejection_in_a_mapped_group_can_be_undone(airflow):
+    @task_group
+    def settle(invoice):
+        pay(review(invoice))
+
+    run = Payments(airflow, lambda: settle.expand(invoice=invoices()))
+    for index, option in enumerate(["Reject", "Approve", "Approve"]):
+        run.answer("settle.review", option, index=index)
+    assert run.clear(["settle.review", 0], ["settle.pay", 0]).is_success
+    run.answer("settle.review", "Approve", index=0)
+    assert sorted(run.paid) == ["A", "B", "C"]

@@ -13,7 +13,8 @@ Cause = Literal["excluded", "superseded", "skipped", "not_asked", "not_chosen", 
 #: The note of every stopped task starts with this.
 NOTE_PREFIX = "Handoff did not start this task, because "
 #: Only the note of a task that a recorded decision has stopped contains this.
-DECIDED_REMEDY = "To decide again, clear "
+DECIDED_REMEDY = "To decide again, "
+_WITHOUT_DOWNSTREAM = "without Downstream. Downstream can repeat the work of the other items."
 
 
 class Denial(NamedTuple):
@@ -42,7 +43,32 @@ class Denial(NamedTuple):
 
 def skip_by_decision(decider: str, reason: str, cause: Cause, excluded: str = "") -> Denial:
     """Skip a task that a rejection, a branch, a timeout, a mark or a newer run has decided against."""
-    return Denial("skipped", decider, reason, cause, f"{DECIDED_REMEDY}{decider} with Downstream.", excluded)
+    remedy = f"{DECIDED_REMEDY}clear {decider} with Downstream."
+    return Denial("skipped", decider, reason, cause, remedy, excluded)
+
+
+def advise_clearing_item(skip: Denial, task_ids: Sequence[str], map_index: int) -> Denial:
+    """Replace the remedy for one item of a mapped request.
+
+    :param task_ids: The tasks after the request, up to the skipped one.
+    """
+    *first_ids, last_id = skip.approval, *task_ids
+    return skip._replace(
+        remedy=f"{DECIDED_REMEDY}clear map index {map_index} of {', '.join(first_ids)} and {last_id}, and of "
+        f"any later skipped tasks, {_WITHOUT_DOWNSTREAM}"
+    )
+
+
+def advise_clearing_instances(skip: Denial, *, has_chained_outputs: bool) -> Denial:
+    """Replace the remedy for a task that follows a mapped request, and does not have its indexes."""
+    if has_chained_outputs:
+        advice = "handle the item in a new run. A late approval in this run can make another item run twice."
+    else:
+        advice = (
+            f"clear only the instances of {skip.approval} that should ask again and the skipped tasks after "
+            f"them, {_WITHOUT_DOWNSTREAM}"
+        )
+    return skip._replace(remedy=DECIDED_REMEDY + advice)
 
 
 def skip_without_request(approval: str) -> Denial:
@@ -136,8 +162,8 @@ def fail_for_moved_item(approval: str, first_tasks: Sequence[str]) -> Denial:
     return Denial(
         "failed",
         approval,
-        f"an edit of the Dag has moved the items since {approval} asked, so its answer was about another "
-        "item",
+        f"an edit of the Dag has moved the items since {approval} asked, so its answer may be about "
+        "another item",
         "edited",
         f"Restore the list and clear this task. Or clear {_describe_asking_again(first_tasks)}",
     )

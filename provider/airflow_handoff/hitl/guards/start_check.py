@@ -83,10 +83,10 @@ class StartCheck:
 
     def needs_only_own_index(self, decider: Node, items: ItemMatches) -> bool:
         """Return whether every task from *decider* to the starting one has the same map indexes."""
-        downstream_nodes = (
-            node for node in self.nodes if decider.task_id in self.graph.upstream_deciders[node.task_id]
-        )
-        return all(has_same_indexes(node, decider, items) for node in downstream_nodes)
+        return all(has_same_indexes(node, decider, items) for node in self._list_nodes_after(decider))
+
+    def _list_nodes_after(self, decider: Node) -> list[Node]:
+        return [node for node in self.nodes if decider.task_id in self.graph.upstream_deciders[node.task_id]]
 
     def evaluate(
         self, evidence: Mapping[str, Evidence], map_index: int, choices: Choices | None = None
@@ -139,8 +139,21 @@ class StartCheck:
                 denial = _deny_join(join_check, join, index, by_parent)
             elif denial is None:
                 denial = _deny_if_all_denied(list(by_parent.values()))
+            if denial and denial.is_decided and node is self.task:
+                denial = self._adapt_remedy(denial, index, evidence)
             node_denials[index] = denial
         return node_denials
+
+    def _adapt_remedy(self, skip: Denial, index: int | None, evidence: Mapping[str, Evidence]) -> Denial:
+        """Clearing a mapped request with Downstream would repeat the work of its approved items."""
+        decider = self.graph.nodes[skip.approval]
+        if not decider.is_mapped:
+            return skip
+        items = evidence[decider.task_id].items
+        if index is None or not self.needs_only_own_index(decider, items):
+            return reasons.advise_clearing_instances(skip, has_chained_outputs=bool(items.results))
+        task_ids = [node.task_id for node in self._list_nodes_after(decider)]
+        return reasons.advise_clearing_item(skip, task_ids, index)
 
     def _list_relevant_deciders(self, node: Node) -> list[Node]:
         """Return the deciders that may exclude *node*: all for the starting task, and else its parents."""
