@@ -19,7 +19,7 @@ class Execution:
     :param enforced_arguments: The rendered values from ``set_argument``.
     :param min_approvals: A cluster policy's quorum, if a mapped subclass keeps one that may be higher.
     :param resumed_state: The state from the resume kwargs, or that of a recovered answer.
-    :param replayed_arguments: The arguments of the runner that has recovered that answer.
+    :param replayed_arguments: The arguments of the runner that has recovered that answer, or seen a timer.
     :param skips_tasks: Whether a decision skips tasks. It does not if a subclass bypasses
         ``execute_complete`` of the approval or branch class, as with the standard operators.
     :param has_outcome: Whether a request has been decided.

@@ -44,10 +44,27 @@ def cancels_open_request(last: LastOpening | None, state: RequestState, events: 
 def describe_earlier_attempts(runner: recovery.Runner, state: RequestState) -> dict[str, EarlierAttempts]:
     """Return the context from which messages say what earlier attempts leave standing."""
     ti = runner.context["ti"]
-    position = runner.call.position if runner.call else None
-    question = QuestionIdentity(state.digest, hash_subject(state.question.subject), position)
-    record = plugin_calls.fetch_earlier_decision(ti, question)
-    decision = EarlierDecision.parse(record) if record else None
+    decision = _fetch_earlier_decision(runner, state)
     events = runner.past_events or recovery.fetch_past_events(runner)
     objections = list_lost_objections(events, state, runner.call, ti.try_number)
     return {EARLIER_ATTEMPTS: EarlierAttempts(decision, objections)}
+
+
+def explain_overruled_decision(runner: recovery.Runner, state: RequestState) -> str:
+    """Return why the timeout must not approve after a clear, or an empty string if it may."""
+    decision = _fetch_earlier_decision(runner, state)
+    obstacle = decision.find_timeout_obstacle(state) if decision else None
+    if obstacle is None:
+        return ""
+    verb = "rejected" if obstacle == "rejected_before" else "corrected"
+    return (
+        f"The request was not approved automatically, because the same request was {verb} before the task "
+        "was cleared. Clear the task again, and answer the request."
+    )
+
+
+def _fetch_earlier_decision(runner: recovery.Runner, state: RequestState) -> EarlierDecision | None:
+    position = runner.call.position if runner.call else None
+    question = QuestionIdentity(state.digest, hash_subject(state.question.subject), position)
+    record = plugin_calls.fetch_earlier_decision(runner.context["ti"], question)
+    return EarlierDecision.parse(record) if record else None

@@ -280,11 +280,18 @@ class RequestRunner:
         return self.context["ti"].try_number > 1 or bool(self.context.get("task_reschedule_count"))
 
     def _describe_earlier_attempts(self, state: RequestState) -> Mapping[str, object]:
-        if self.context["ti"].try_number <= 1 or state.callback is not None:
+        has_past = self.context["ti"].try_number > 1 or self._may_approve_after_clear(state)
+        if not has_past or state.callback is not None:
             return {}
         from airflow_handoff._request import restarts
 
         return restarts.describe_earlier_attempts(self, state)
+
+    def _may_approve_after_clear(self, state: RequestState) -> bool:
+        """Return whether the timeout depends on an earlier decision. A clear can add an item or iteration."""
+        ti = self.context["ti"]
+        may_be_cleared = ti.try_number > 1 or comms.get_map_index(ti) >= 0 or bool(comms.get_iteration(ti))
+        return may_be_cleared and state.deadline is not None and timeouts.find_timeout_action(state).approves
 
     def _fetch_reassignments(self) -> tuple[Delegation, ...]:
         """Return the reassignments made on this task's earlier requests."""
@@ -406,17 +413,7 @@ class RequestRunner:
 
         :param event: The resume event from the scheduler, API server or trigger.
         """
-        state = self.resumed_state
-        if state is None:  # The standard provider's operator suspended the task with the same question.
-            state = self.task._create_state(self)
-            deadline = self.arguments.compute_deadline(self.context["ti"].start_date)
-            state = transitions.set_deadline(state, deadline)
-            state = transitions.record_row_assignees(state, state.question.assigned_users)
-        state = self._announce_revisions(state)  # The Dag or the release may have changed.
-        self.task._expose_question(state)
-        self.notifications.remember_threads(state)
-        self._skip_if_superseded(state)
-        state = transitions.add_exclusions(state, exclusions.refresh_exclusions(self.arguments, self.context))
+        state = self._prepare_resumed_state()
         resume_event = events.parse_event(event, state)
         now = events.get_event_time(resume_event, state, utcnow())
         answer = resume_event if isinstance(resume_event, Answer) else None
@@ -441,6 +438,44 @@ class RequestRunner:
                 self.task._call_error_hook(event)
                 raise RequestLost(f"Failed while waiting for an answer to {state.approval_key!r}: {error}")
         self._keep_waiting(state, decision, now)
+
+    def screen_timer(self, event: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Suspend the task again unless a timer ends the request. A subclass expects no other timer.
+
+        :returns: The event, with the keys of an answer if the timeout chooses options.
+        """
+        state = self._prepare_resumed_state()
+        timer = events.parse_event(event, state)
+        now = events.get_event_time(timer, state, utcnow())
+        decision = evaluate_event(state, timer, now)
+        if not isinstance(decision, TimedOut):
+            self._keep_waiting(state, decision, now)
+        unprocessed = self._suspend_for_late_answers(state, has_defaults_in_row=False)
+        action = timeouts.find_timeout_action(state)
+        has_invalid_defaults = action.uses_defaults and isinstance(validate_defaults(state), Refused)
+        if not action.options or has_invalid_defaults or self._explain_timeout_obstacle(state, unprocessed):
+            return event
+        return {
+            **event,
+            "chosen_options": list(action.options),
+            "params_input": get_default_values(state.question.form),
+            "responded_at": now,
+            "responded_by_user": None,
+            "timedout": True,
+        }
+
+    def _prepare_resumed_state(self) -> RequestState:
+        state = self.resumed_state
+        if state is None:  # The standard provider's operator suspended the task with the same question.
+            state = self.task._create_state(self)
+            deadline = self.arguments.compute_deadline(self.context["ti"].start_date)
+            state = transitions.set_deadline(state, deadline)
+            state = transitions.record_row_assignees(state, state.question.assigned_users)
+        state = self._announce_revisions(state)  # The Dag or the release may have changed.
+        self.task._expose_question(state)
+        self.notifications.remember_threads(state)
+        self._skip_if_superseded(state)
+        return transitions.add_exclusions(state, exclusions.refresh_exclusions(self.arguments, self.context))
 
     def _keep_waiting(self, state: RequestState, decision: Decision, now: datetime) -> NoReturn:
         """Act on a timer or a change of assignees, without overwriting an answer that has just arrived."""
@@ -472,6 +507,19 @@ class RequestRunner:
 
         :param has_defaults_in_row: Whether Airflow has answered with the defaults, which a write removes.
         """
+        unprocessed = self._suspend_for_late_answers(state, has_defaults_in_row=has_defaults_in_row)
+        state = apply_decision(state, TimedOut(), utcnow())
+        explanation = self._explain_timeout_obstacle(state, unprocessed)
+        if not explanation:
+            return self._apply_timeout_action(state, event)
+        if has_defaults_in_row:
+            self._write_row(state, self.task._expose_question(state))
+        self.end_by_timeout(state, explanation, explanation=explanation)
+
+    def _suspend_for_late_answers(
+        self, state: RequestState, *, has_defaults_in_row: bool
+    ) -> plugin_calls.UnprocessedAnswers:
+        """Suspend the task if an answer may have arrived in time. Otherwise return those that were lost."""
         if timeouts.is_woken_before_deadline(state):
             self.log.info("Suspending once more, so that Airflow delivers any answer that was saved in time.")
             self.open_and_suspend(state, notifiers=(), write=has_defaults_in_row)
@@ -481,16 +529,18 @@ class RequestRunner:
             postponed = transitions.postpone_timeout(state, utcnow())
             write = has_defaults_in_row and not unprocessed.get("is_in_row")
             self.open_and_suspend(postponed, notifiers=(), write=write)
-        state = apply_decision(state, TimedOut(), utcnow())
-        from airflow_handoff._request import recovery
+        return unprocessed
+
+    def _explain_timeout_obstacle(
+        self, state: RequestState, unprocessed: plugin_calls.UnprocessedAnswers
+    ) -> str:
+        """Return why the timeout must fail the task instead of taking its action, or an empty string."""
+        from airflow_handoff._request import recovery, restarts
 
         explanation = recovery.explain_overruled_users(self, state, unprocessed)
-        explanation = explanation or timeouts.explain_unannounced_timeout(state)
-        if not explanation:
-            return self._apply_timeout_action(state, event)
-        if has_defaults_in_row:
-            self._write_row(state, self.task._expose_question(state))
-        self.end_by_timeout(state, explanation, explanation=explanation)
+        if not explanation and self._may_approve_after_clear(state):
+            explanation = restarts.explain_overruled_decision(self, state)
+        return explanation or timeouts.explain_unannounced_timeout(state)
 
     def _apply_timeout_action(self, state: RequestState, event: Mapping[str, Any]) -> DecidedRequest:
         """Apply ``on_timeout`` or the defaults."""

@@ -8,7 +8,7 @@ from typing import Literal, NamedTuple
 from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.state import RequestState
 
-TimeoutObstacle = Literal["objection", "unannounced"]
+TimeoutObstacle = Literal["objection", "rejected_before", "corrected_before", "unannounced"]
 _VERSION_1_REASONS_WITHOUT_ERROR = {"no assignee has an address", "no person who may answer has an address"}
 
 
@@ -56,13 +56,18 @@ def find_timeout_action(state: RequestState) -> TimeoutAction:
     return decide_timeout_action(state.policy.on_timeout if state.policy else None, state.defaults)
 
 
-def find_timeout_obstacle(state: RequestState, *, has_objection: bool) -> TimeoutObstacle | None:
+def find_timeout_obstacle(
+    state: RequestState, *, has_objection: bool, before_clear: TimeoutObstacle | None = None
+) -> TimeoutObstacle | None:
     """Return why the timeout would fail the task instead of taking its action.
 
     :param has_objection: Whether a user's answer was not saved, or was an objection that a retry has lost.
+    :param before_clear: The obstacle that the last decision before a clear leaves.
     """
     if has_objection and find_timeout_action(state).continues:
         return "objection"
+    if before_clear:
+        return before_clear
     return "unannounced" if would_approve_unannounced(state) else None
 
 

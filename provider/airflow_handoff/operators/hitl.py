@@ -575,7 +575,20 @@ class HITLOperator(attributes.BaseHITLOperator):
             return self.execute(context)
         # Stored on the task so that subclasses can override execute_complete with the standard signature.
         self._update_execution(resumed_state=RequestState.from_kwargs(next_kwargs))
+        if next_method == "execute_complete" and self._is_timer_for_override(kwargs.get("event")):
+            kwargs["event"] = self._screen_timer(context, **kwargs)
         return super().resume_execution(next_method, kwargs, context)
+
+    def _is_timer_for_override(self, event: object) -> bool:
+        is_timer = isinstance(event, dict) and event.get("error_type") == "timeout"
+        has_override = not self.execute_complete.__module__.startswith("airflow_handoff.")
+        return is_timer and has_override and self._execution.resumed_state is not None
+
+    def _screen_timer(self, context: Context, event: dict[str, Any], **kept: Any) -> Mapping[str, Any]:
+        with self._allow_skipping():
+            runner = self._create_runner(context, **kept)
+            self._update_execution(replayed_arguments=runner.arguments)
+            return runner.screen_timer(event)
 
     def execute_complete(self, context: Context, event: dict[str, Any], **kept: Any) -> Any:
         """Validate the answer, then finish the task or reopen the request.

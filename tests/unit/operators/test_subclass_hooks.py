@@ -5,10 +5,12 @@ from __future__ import annotations
 from datetime import timedelta
 
 import pytest
+import time_machine
 from airflow.sdk import DAG, Param
 from dev.harness import SUSPENDED, TIMEOUT, build_event
 from tests.inprocess import subclasses
 
+from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.operators.hitl import ApprovalOperator, Question
 
 ADA = {"id": "ada", "name": "ada"}
@@ -109,3 +111,42 @@ def test_notifiers_see_the_revised_question(driver):
     assert read_xcom("ask", "reported").items() >= {"subject": "Second draft?", "body": "Say less."}.items()
     assert read_xcom("ask", "buttons").endswith("(Second draft?)")
     assert read_xcom("ask", "text").startswith("Second draft?:")
+
+
+class ReadsTheChoice(ApprovalOperator):
+    """Written for the standard operator, which resumes a task with defaults only with an answer."""
+
+    def execute_complete(self, context, event):
+        """Return the choice."""
+        (choice,) = event["chosen_options"]
+        super().execute_complete(context, event)
+        return choice
+
+
+def fail_to_notify(context):
+    """Fail as a notifier does during an outage."""
+    raise ConnectionError("The chat server is down.")
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [{"notifiers": [lambda context: None, fail_to_notify]}, {"remind_after": timedelta(minutes=1)}],
+    ids=["retried notifier", "reminder"],
+)
+@pytest.mark.parametrize("is_answered", [True, False])
+def test_only_a_deciding_timer_reaches_an_override(driver, arguments, is_answered):
+    """At the deadline, the override gets the defaults."""
+    ask = build_task(ReadsTheChoice, defaults="Reject", response_timeout=timedelta(minutes=30), **arguments)
+    outcome = run_with_events(driver, ask, TIMEOUT)
+    assert outcome.state == SUSPENDED, outcome.error
+    for _ in range(20):
+        with time_machine.travel(RequestState.from_kwargs(outcome.kwargs).wakes_at):
+            outcome = driver.resume(
+                ask, outcome, build_event("Approve", user=ADA) if is_answered else TIMEOUT
+            )
+        if outcome.state != SUSPENDED:
+            break
+    assert (outcome.state, driver.supervisor.xcom("ask")) == (
+        "success",
+        "Approve" if is_answered else "Reject",
+    )

@@ -7,26 +7,34 @@ from datetime import datetime
 
 from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.timeouts import find_timeout_action, find_timeout_obstacle
+from airflow_handoff.hitl.timeouts import TimeoutObstacle, find_timeout_action, find_timeout_obstacle
 from airflow_handoff.hitl.validation import Accepted, validate_defaults
 
 _EFFECT_BY_OBSTACLE = {
     "objection": "the task fails, because an earlier answer was not counted",
+    "rejected_before": "the task fails, because the same request was rejected before",
+    "corrected_before": "the task fails, because the same request was corrected before",
     "unannounced": "the task fails, because no user could be notified",
 }
 
 
-def describe_timeout(state: RequestState, deadline: datetime | None, *, has_objection: bool = False) -> str:
+def describe_timeout(
+    state: RequestState,
+    deadline: datetime | None,
+    *,
+    has_objection: bool = False,
+    before_clear: TimeoutObstacle | None = None,
+) -> str:
     """Return a sentence to show after the deadline, or nothing if there is none.
 
     :param deadline: The response deadline, or the timeout of the Dag run if that is earlier.
-    :param has_objection: See :func:`find_timeout_obstacle`.
+    :param has_objection: See :func:`find_timeout_obstacle`, also for *before_clear*.
     """
     if deadline is None or state.callback is not None:
         return ""
     if deadline != state.deadline:
         return _format_sentence("the Dag run fails")
-    if obstacle := find_timeout_obstacle(state, has_objection=has_objection):
+    if obstacle := find_timeout_obstacle(state, has_objection=has_objection, before_clear=before_clear):
         return _format_sentence(_EFFECT_BY_OBSTACLE[obstacle])
     action = find_timeout_action(state)
     if action.uses_defaults:

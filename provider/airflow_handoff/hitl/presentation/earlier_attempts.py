@@ -9,17 +9,19 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from airflow_handoff._text import format_actor, shorten_text
+from airflow_handoff._text import capitalize_first, format_actor, shorten_text
 from airflow_handoff.hitl.presentation.checklist import NameFormatter, capitalize_you
 from airflow_handoff.hitl.presentation.status import Ending, classify_answer, describe_choice, name_deciders
 from airflow_handoff.hitl.presentation.text import reveal_invisible
 from airflow_handoff.hitl.question import REJECT
 from airflow_handoff.hitl.replay import hash_name
+from airflow_handoff.hitl.timeouts import TimeoutObstacle, find_timeout_action
 
 if TYPE_CHECKING:
     from datetime import tzinfo
 
     from airflow_handoff.hitl.past_events import PastEvent
+    from airflow_handoff.hitl.state import RequestState
 
 #: The context key under which notifiers receive :class:`EarlierAttempts`.
 EARLIER_ATTEMPTS = "handoff_earlier_attempts"
@@ -33,6 +35,10 @@ class EarlierDecision(NamedTuple):
     :param change_count: The number of its corrections, if the audit log has them.
     :param ti_id: The attempt by which its record is found, with *map_index*.
     :param question_number: Its round, or the position of its ``ask()`` call.
+    :param is_call: Whether it belongs to an ``ask()`` call.
+    :param digests: Each version of its question that was answered or decided.
+    :param opposed_digests: Those versions that it has rejected or corrected.
+    :param has_other_content: Whether the pending request is known to ask something else.
     """
 
     ending: Ending
@@ -43,21 +49,45 @@ class EarlierDecision(NamedTuple):
     ti_id: str = ""
     map_index: int = -1
     question_number: int = 1
+    is_call: bool = False
+    digests: frozenset[str] = frozenset()
+    opposed_digests: frozenset[str] = frozenset()
+    has_other_content: bool = False
 
     def serialize(self) -> dict[str, Any]:
-        """Return the part that a task needs for its messages."""
+        """Return the part that a task needs for its messages and its timeout."""
         return {
             "outcome": self.ending.outcome,
             "options": list(self.ending.options),
             "timedout": self.ending.timedout,
             "decided_at": self.decided_at.isoformat(),
+            "is_call": self.is_call,
+            "opposed_digests": sorted(self.opposed_digests),
+            "has_other_content": self.has_other_content,
         }
 
     @classmethod
     def parse(cls, record: Mapping[str, Any]) -> EarlierDecision:
-        """Reverse :meth:`serialize`."""
+        """Reverse :meth:`serialize`. An API server of 0.9.0 sends only the ending and its time."""
         ending = Ending(record["outcome"], (), tuple(record["options"]), record["timedout"])
-        return cls(ending, datetime.fromisoformat(record["decided_at"]))
+        return cls(
+            ending,
+            datetime.fromisoformat(record["decided_at"]),
+            is_call=record.get("is_call", False),
+            opposed_digests=frozenset(record.get("opposed_digests", ())),
+            has_other_content=record.get("has_other_content", False),
+        )
+
+    def find_timeout_obstacle(self, state: RequestState) -> TimeoutObstacle | None:
+        """Return why the timeout of the pending request must not approve, if this decision is against it."""
+        uses_handoff_features = (
+            self.is_call or state.policy or state.held or state.files or state.signed_links
+        )
+        if not uses_handoff_features or not find_timeout_action(state).approves:
+            return None
+        if not any(map(state.has_digest, self.opposed_digests)):
+            return None
+        return "rejected_before" if REJECT in self.ending.options else "corrected_before"
 
     def has_other_subject(self, subject: str) -> bool:
         """Return whether its subject is known to differ. The audit log has the start of a long one."""
@@ -112,22 +142,25 @@ def hash_subject(subject: str) -> str:
 def summarize_earlier_decision(decision: EarlierDecision, zone: tzinfo) -> str:
     """Return only the outcome and the date, for readers who may not be allowed to see the record."""
     outcome = _describe_outcome(decision.ending)
-    return f"Asked again. The earlier request was {outcome} on {_format_day(decision, zone)}."
+    difference = ", but its content was different" if decision.has_other_content else ""
+    return f"Asked again. The earlier request was {outcome} on {_format_day(decision, zone)}{difference}."
 
 
 def describe_earlier_decision(
     decision: EarlierDecision, subject: str, zone: tzinfo, format_name: NameFormatter
 ) -> str:
-    """Also say who decided, what they corrected, and what the subject was if it has changed."""
+    """Also say who decided, what they corrected, and whether the subject or the content has changed."""
     ending = decision.ending
     other_subject = ""
     if decision.has_other_subject(subject):
         other_subject = f"“{_shorten_subject(decision.subject or '')}”"
+    elif decision.has_other_content:
+        other_subject = "a request with different content"
     outcome = _describe_outcome(ending)
     if deciders := name_deciders(ending, format_name):
         clause = capitalize_you(f"{deciders} {outcome} {other_subject or 'it'}")
     else:
-        clause = f"{other_subject or 'It'} was {outcome}"
+        clause = capitalize_first(f"{other_subject or 'it'} was {outcome}")
     if ending.by:
         clause += f" by {format_name(ending.by)}"
     if ending.options and classify_answer(ending.options) == "answered":

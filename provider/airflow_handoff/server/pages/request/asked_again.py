@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -11,6 +12,7 @@ from airflow_handoff._text import abbreviate_names
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.guards.graph import UnreadableDag
 from airflow_handoff.hitl.presentation.description import Description
+from airflow_handoff.hitl.presentation.earlier_attempts import EarlierDecision
 from airflow_handoff.hitl.question import REJECT
 from airflow_handoff.server.pages.html import build_page_query
 from airflow_handoff.server.services.outlook import Outlook
@@ -49,34 +51,41 @@ def build_notice(
         return AskedAgain(description.summarize_earlier_decision(formats.zone))
     text = description.describe_earlier_decision(names.format_name, formats.zone)
     earlier_record = replace(record, map_index=decision.map_index)
-    was_rejected = REJECT in decision.ending.options
-    tasks = []
-    if outlook.may_read("TASK_INSTANCE"):
-        tasks = _list_successful_children(earlier_record, was_rejected=was_rejected)
     finished_work = ""
-    if tasks:
-        noun = "task" if len(tasks) == 1 else "tasks"
-        finished_work = f"The {noun} {abbreviate_names(tasks, _MAX_LISTED_TASKS)} had already succeeded."
+    if outlook.may_read("TASK_INSTANCE"):
+        finished_work = _describe_finished_work(earlier_record, decision)
     return AskedAgain(text, finished_work, f"{build_page_query(earlier_record)}#{decision.ti_id}")
 
 
-def _list_successful_children(record: RequestRecord, *, was_rejected: bool) -> list[str]:
-    """List mapped tasks with their indexes, which are those of the request only within a mapped group."""
+def _describe_finished_work(record: RequestRecord, decision: EarlierDecision) -> str:
+    """Name the successful children. Their map indexes are those of the request only within a mapped group."""
     try:
         graph = graphs.read_graph(record.dag_id, record.dag_version_id)
     except (graphs.DagVersionNotFound, UnreadableDag):
-        return []
+        return ""
     if graph is None or record.task_id not in graph.nodes:
-        return []
+        return ""
     node = graph.nodes[record.task_id]
-
-    def may_be_own_work(task_id: str, map_index: int) -> bool:
+    own_tasks = []
+    tasks_of_any_item = set()
+    for task_id, map_index in attempts.read_successful_instances(record, node.children):
+        label = f"{task_id}[{map_index}]" if map_index >= 0 else task_id
         if map_index < 0 or record.map_index < 0:
-            return True
-        if graph.nodes[task_id].has_same_groups(node):
-            return map_index == record.map_index
-        return not was_rejected
+            own_tasks.append(label)
+        elif graph.nodes[task_id].has_same_groups(node) and not decision.has_other_content:
+            if map_index == record.map_index:
+                own_tasks.append(label)
+        elif REJECT not in decision.ending.options:
+            tasks_of_any_item.add(task_id)
+    sentences = []
+    if own_tasks:
+        sentences.append(f"The {_name_tasks(own_tasks)} had already succeeded.")
+    if tasks_of_any_item:
+        tasks = _name_tasks(sorted(tasks_of_any_item))
+        sentences.append(f"The {tasks} ran for at least one item, which may or may not be this one.")
+    return " ".join(sentences)
 
-    instances = attempts.read_successful_instances(record, node.children)
-    instances = [instance for instance in instances if may_be_own_work(*instance)]
-    return [f"{task_id}[{map_index}]" if map_index >= 0 else task_id for task_id, map_index in instances]
+
+def _name_tasks(names: Sequence[str]) -> str:
+    noun = "task" if len(names) == 1 else "tasks"
+    return f"{noun} {abbreviate_names(names, _MAX_LISTED_TASKS)}"

@@ -77,6 +77,14 @@ def list_calculated_cells(review: Review) -> list[ChangedValue]:
     return [_to_changed_value(correction) for correction in review.find_calculated_cells()]
 
 
+def is_correction(details: entries.Answer) -> bool:
+    """Return whether an answer has changed a form value."""
+    if details.recovery is not None:
+        return details.recovery.is_correction
+    # Entries without a recovery record show a correction only if audit_snapshots was on.
+    return bool(details.changed or details.changes or details.changes_file)
+
+
 def read_corrections(entry: LogEntry[entries.Answer]) -> Iterator[Correction]:
     """Read the corrections of an answer back from their cells."""
     changes = read_changes(entry) or ()

@@ -10,7 +10,7 @@ from airflow_handoff.hitl.presentation.earlier_attempts import (
     EarlierDecision,
 )
 from airflow_handoff.hitl.presentation.status import Ending, Reply
-from airflow_handoff.hitl.question import APPROVE
+from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.server.services.audit import corrected_cells, effects, reading, snapshots
 from airflow_handoff.server.services.audit.effects import AnswerEntry
 from airflow_handoff.server.services.audit.requests import RecordedRequest
@@ -40,6 +40,36 @@ def iter_decisions(request: RecordedRequest) -> Iterator[EarlierDecision]:
 def _build_decision(
     request: RecordedRequest, ending: Ending, entry: LogEntry[entries.Decision]
 ) -> EarlierDecision:
+    decision = _summarize_decision(request, ending, entry)
+    answers = request.filter_entries(entries.Answer)
+    is_call = any(answer.details.recovery and answer.details.recovery.call_name for answer in answers)
+    if is_call:  # The other answers belong to other questions.
+        answers = _list_deciding_answers(request, ending)
+    digests = {entry.details.digest, *(answer.details.digest for answer in answers)}
+    is_rejected = REJECT in ending.options
+    opposed = _list_opposed_digests(answers) if is_rejected or decision.is_corrected else set()
+    if is_rejected:
+        opposed.add(entry.details.digest)
+    return decision._replace(
+        is_call=is_call,
+        digests=frozenset(filter(None, digests)),
+        opposed_digests=frozenset(filter(None, opposed)),
+    )
+
+
+def _list_opposed_digests(answers: Sequence[AnswerEntry]) -> set[str | None]:
+    """Return the versions of a question whose last answer has rejected or corrected them."""
+    last_by_digest = {answer.details.digest: answer.details for answer in answers}
+    return {
+        digest
+        for digest, answer in last_by_digest.items()
+        if REJECT in (answer.chosen_options or ()) or corrected_cells.is_correction(answer)
+    }
+
+
+def _summarize_decision(
+    request: RecordedRequest, ending: Ending, entry: LogEntry[entries.Decision]
+) -> EarlierDecision:
     snapshot = entry.details.question or request.question
     answered_at = ending.replies[-1].at if ending.replies and not ending.timedout else None
     answers = _list_deciding_answers(request, ending)
@@ -53,7 +83,8 @@ def _build_decision(
     )
     if ending.options != (APPROVE,):
         return decision
-    if decision.question_number > 1 and any(answer.details.is_vote for answer in answers):
+    has_votes = any(answer.details.is_vote for answer in request.filter_entries(entries.Answer))
+    if decision.question_number > 1 and has_votes:
         return decision._replace(is_corrected=True)  # It was revised, and is now back at its first draft.
     if snapshot is None:  # audit_snapshots is off.
         records = [answer.details.recovery for answer in answers if answer.details.recovery]

@@ -9,6 +9,7 @@ from airflow_handoff._schema import entries
 from airflow_handoff._schema.formats import FormatTooNew
 from airflow_handoff._store import attempts, audit_log, earlier_instances, history
 from airflow_handoff._store.records import RequestRecord
+from airflow_handoff.hitl.digest import V2_PREFIX, V3_PREFIX
 from airflow_handoff.hitl.past_events import PastEvent
 from airflow_handoff.hitl.presentation.earlier_attempts import (
     EarlierAttempts,
@@ -48,6 +49,8 @@ def read_earlier_attempts(request: StoredRequest, recorded: TaskRequests) -> Ear
     position = request.call.position if request.call else None
     question = QuestionIdentity(request.digest, hash_subject(request.question.subject), position)
     decision = _find_earlier_decision(request.record, recorded, question)
+    if decision and request.state is None and request.status is RequestStatus.BUSY:  # Its digest is unknown.
+        decision = decision._replace(has_other_content=False)
     return EarlierAttempts(decision, _read_lost_objections(request, recorded.current))
 
 
@@ -89,7 +92,23 @@ def _find_earlier_decision(
             item for item in with_subject or decisions if item.question_number == question.call_position
         ]
         decisions = at_position or with_subject
-    return decisions[-1] if decisions else None
+    if not decisions:
+        return None
+    decision = decisions[-1]
+    return decision._replace(has_other_content=_has_other_content(decision, recorded.current, question))
+
+
+def _has_other_content(
+    decision: EarlierDecision, current: RecordedRequest, question: QuestionIdentity
+) -> bool:
+    """Return whether no version of the pending question, before or after a correction, was asked then."""
+    digests = {question.digest}
+    if question.call_position is None:
+        digests.update(_list_digests(current))
+    # An earlier release may have used another formula.
+    prefix = V3_PREFIX if question.digest.startswith(V3_PREFIX) else V2_PREFIX
+    is_comparable = any(digest.startswith(prefix) for digest in decision.digests)
+    return is_comparable and decision.digests.isdisjoint(digests)
 
 
 def _read_moved_requests(record: RequestRecord, recorded: TaskRequests, digest: str) -> list[RecordedRequest]:

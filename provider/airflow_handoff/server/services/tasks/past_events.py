@@ -14,7 +14,7 @@ from airflow_handoff._store.audit_log import AnyLogEntry, LogEntry
 from airflow_handoff._store.records import RequestRecord, RequestRow
 from airflow_handoff.hitl.past_events import PastEvent
 from airflow_handoff.hitl.question import COMMENT, FINAL_KEY, SEEN_KEY, Answer, Respondent, drop_comment
-from airflow_handoff.server.services.audit import reading, submitted_values
+from airflow_handoff.server.services.audit import corrected_cells, reading, submitted_values
 from airflow_handoff.server.services.tasks.recovery import MAX_ENTRIES, read_attempt_entries
 
 _EVENTS = (Event.ANSWER, Event.TICKET, Event.WITHDRAWN, Event.OUTCOME)
@@ -164,8 +164,7 @@ def _convert_answer(response: Answer, details: entries.Answer) -> PastEvent:
         level=details.level or 0,
         on_behalf_of=_to_respondent(details.on_behalf_of) if details.on_behalf_of else None,
         delegators=tuple(map(_to_respondent, details.delegators)),
-        # Entries without a recovery record show a correction only if audit_snapshots was on.
-        is_correction=bool(details.changed or details.changes or details.changes_file),
+        is_correction=corrected_cells.is_correction(details),
         lacks_values=not submitted.is_complete,
     )
     return _add_recovery_record(event, details.recovery)
