@@ -190,6 +190,20 @@ class ProjectTest(unittest.TestCase):
         (self.project / "linked").symlink_to("config")
         self.assertFalse(self.list_packed()[0] & {"settings", "linked/prod.env", "shop/id_rsa"})
 
+    def test_credentials_are_left_out_if_git_fails_in_a_repository(self):
+        """Git refuses a checkout that another user owns, or is not installed."""
+        subprocess.run(["git", "init", "-q", self.root], check=True, env=self.env)
+        self.write("prod.env", "")
+        working_files = self.list_packed()[0]
+        self.assertIn("prod.env", working_files)
+        self.write("../.gitignore", "prod.env")
+        for failure in ({"GIT_TEST_ASSUME_DIFFERENT_OWNER": "1"}, {"PATH": str(self.root)}):
+            self.env.update(failure)
+            files, messages = self.list_packed()
+            self.assertEqual(files, working_files - {"prod.env"})
+            self.assertIn("--include prod.env", messages)
+        self.assertEqual(self.list_packed("--include=prod.env")[0], working_files)
+
     def test_credentials_only_get_a_warning_without_git(self):
         """Nothing says that the project can do without them."""
         self.write("id_rsa", "")

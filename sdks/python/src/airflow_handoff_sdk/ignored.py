@@ -6,40 +6,72 @@ import os
 import subprocess
 import tempfile
 from pathlib import Path
+from typing import NamedTuple
+
+_LIST_IGNORED = ("ls-files", "-z", "--others", "--ignored", "--exclude-standard")
 
 
-def find_git_ignored_files(project: Path, files: list[str]) -> list[str]:
-    """Return those of *files* that Git ignores, or would once the project is a repository."""
+class GitStatus(NamedTuple):
+    """What Git says about the files of a project.
+
+    :param ignored: those that it ignores, or would once the project is a repository.
+    :param unknown: those in a repository in which it fails, for example because another user owns it.
+    """
+
+    ignored: set[str]
+    unknown: set[str]
+
+
+def read_git_status(project: Path, files: list[str]) -> GitStatus:
+    """Ask Git about *files* in each repository that has some of them."""
     project = project.resolve()
-    ignored = _list_ignored_paths(project)
     real_paths = {name: (project / name).resolve() for name in files}
-    # A submodule, or a linked folder of another repository, has rules of its own.
-    folders = {folder for path in real_paths.values() for folder in path.parents}
-    has_outside_files = any(project not in path.parents for path in real_paths.values())
-    for folder in folders - {project}:
-        if (has_outside_files or project in folder.parents) and os.path.exists(folder / ".git"):
-            ignored |= _list_ignored_paths(folder)
+    ignored: set[Path] = set()
+    failed_folders = set()
+    for folder in (project, *_find_other_repositories(project, list(real_paths.values()))):
+        output = _run_git(folder, *_LIST_IGNORED)
+        if output is None:
+            if any(os.path.exists(parent / ".git") for parent in (folder, *folder.parents)):
+                failed_folders.add(folder)
+            output = _list_ignored_without_repository(folder)
+        ignored.update(folder / name for name in os.fsdecode(output or b"").split("\0") if name)
 
-    def is_ignored(path: Path) -> bool:
+    status = GitStatus(set(), set())
+    for name, real_path in real_paths.items():
         # Git lists a link or a repository, but not the files in it.
-        return not ignored.isdisjoint({path, *path.parents} - {project, *project.parents})
+        paths = {project / name, *(project / name).parents, real_path, *real_path.parents}
+        if ignored & (paths - {project, *project.parents}):
+            status.ignored.add(name)
+        if failed_folders & paths:
+            status.unknown.add(name)
+    return status
 
-    return [name for name in files if is_ignored(project / name) or is_ignored(real_paths[name])]
+
+def _find_other_repositories(project: Path, real_paths: list[Path]) -> list[Path]:
+    """Return the submodules and the repositories of linked folders, which have rules of their own."""
+    folders = {folder for path in real_paths for folder in path.parents}
+    has_outside_files = any(project not in path.parents for path in real_paths)
+    return [
+        folder
+        for folder in folders - {project}
+        if (has_outside_files or project in folder.parents) and os.path.exists(folder / ".git")
+    ]
 
 
-def _list_ignored_paths(folder: Path) -> set[Path]:
-    command = ["ls-files", "-z", "--others", "--ignored", "--exclude-standard"]
+def _list_ignored_without_repository(folder: Path) -> bytes | None:
+    if not (folder / ".gitignore").is_file():
+        return None
     try:
-        output = _run_git(folder, *command)
-        if output is None and (folder / ".gitignore").is_file():
-            with tempfile.TemporaryDirectory() as repository:
-                _run_git(folder, f"--git-dir={repository}", "--work-tree=.", "init")
-                output = _run_git(folder, f"--git-dir={repository}", "--work-tree=.", *command)
-    except OSError:  # Git is not installed.
-        return set()
-    return {folder / name for name in os.fsdecode(output or b"").split("\0") if name}
+        with tempfile.TemporaryDirectory() as repository:
+            _run_git(folder, f"--git-dir={repository}", "--work-tree=.", "init")
+            return _run_git(folder, f"--git-dir={repository}", "--work-tree=.", *_LIST_IGNORED)
+    except OSError:  # There is no temporary directory.
+        return None
 
 
 def _run_git(folder: Path, *arguments: str) -> bytes | None:
-    process = subprocess.run(["git", *arguments], cwd=folder, capture_output=True, check=False)  # noqa: S603, S607
+    try:
+        process = subprocess.run(["git", *arguments], cwd=folder, capture_output=True, check=False)  # noqa: S603, S607
+    except OSError:  # Git is not installed.
+        return None
     return None if process.returncode else process.stdout

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import NamedTuple
 from zipfile import BadZipFile, ZipFile
 
-from airflow_handoff_sdk.ignored import find_git_ignored_files
+from airflow_handoff_sdk.ignored import read_git_status
 from airflow_handoff_sdk.loading import MAGIC
 
 ARCHIVE_MANIFEST = "airflow-metadata.yaml"
@@ -40,7 +40,7 @@ class Selection(NamedTuple):
     :param files: what a bundle with several modules has.
     :param included: those of *files* that ``--include`` asks for.
     :param ignored: those of *files* that Git ignores.
-    :param credentials: the credentials that are left out because Git ignores them.
+    :param credentials: the credentials that are left out because Git ignores them, or cannot tell.
     :param left_out: whatever else is left out. A folder ends with a slash.
     """
 
@@ -55,8 +55,8 @@ def select_files(project: Path, output: Path, patterns: Patterns) -> Selection:
     """Decide for each file of a project whether it belongs in the bundle *output*."""
     found, left_out = _walk_project(project, output, patterns)
     included = {name for name in found if _is_included(project, name, patterns)}
-    ignored = set(find_git_ignored_files(project, found))
-    credentials = {name for name in ignored - included if is_credential(project / name)}
+    ignored, unknown = read_git_status(project, found)
+    credentials = {name for name in (ignored | unknown) - included if is_credential(project / name)}
     return Selection(
         files=[name for name in found if name not in credentials],
         included=sorted(included),
