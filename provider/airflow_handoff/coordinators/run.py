@@ -16,6 +16,7 @@ import msgspec
 
 from airflow_handoff.coordinators.launch import PreparedLaunch, RunSettings, describe_missing_task
 from airflow_handoff.process import Host, Phase
+from airflow_handoff.process.host import MAX_DRAIN_SECONDS
 from airflow_handoff.wire.ending import describe_exit
 from airflow_handoff.wire.frames import UnencodableFrame
 from airflow_handoff.wire.logs import LogRecord
@@ -198,7 +199,17 @@ class Run:
         except BaseException:  # Airflow's execution_timeout can raise at any point.
             self.stop_and_wait()
             raise
+        finally:
+            self._report_cut_output()
         return self._build_result()
+
+    def _report_cut_output(self) -> None:
+        if self.host.is_output_cut:
+            text = (
+                f"The log is cut here, because output was still arriving {MAX_DRAIN_SECONDS:g} s after the "
+                "program had exited. The rest is lost. Log fewer lines, or write them to a file."
+            )
+            self._handler.log_message(logging.WARNING, text, {})
 
     def _send_startup_details(self, details: Mapping[str, Any]) -> None:
         try:

@@ -15,6 +15,8 @@ ALWAYS_PASSED = (
     "LC_*",
     "TZ",
     "TMPDIR",
+    "RUST_BACKTRACE",
+    "RUST_LIB_BACKTRACE",
     "http_proxy",
     "https_proxy",
     "ftp_proxy",

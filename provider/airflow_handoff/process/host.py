@@ -86,6 +86,8 @@ class Host:
         self.exit_code: int | None = None
         self.failure: LaunchError | None = None
         self.has_startup_timed_out = False
+        #: Whether output was still arriving after :data:`MAX_DRAIN_SECONDS`.
+        self.is_output_cut = False
         self.runtime_pid: int | None = None
         self.exited_at: float | None = None
         self._receiver = receiver
@@ -508,6 +510,7 @@ class Host:
         is_overdue = now - self._tree_gone_at >= MAX_DRAIN_SECONDS
         if self._channels and not is_idle and not is_overdue:
             return
+        self.is_output_cut = bool(self._channels) and not is_idle
         for name in list(self._channels):
             self._close_channel(name)
         if self.failure is not None:  # Rebuild the error now that all output has been read.
