@@ -9,7 +9,8 @@
 # used:     The bodies for which the last run gets an answer.
 # error:    A part of the message with which the last run fails, without retries. Otherwise it succeeds.
 # reports:  How many changes all runs report together. The default is 0.
-# ask:      The expectations that differ for ask(), which never accepts other options.
+# unread:   How many answers an SDK reports as not read. The default is 0.
+# ask:      The expectations that differ for ask(), which never accepts other options or an unread answer.
 
 unchanged:
   runs: [[A, "Größe: 5 €"], [A, "Größe: 5 €"], [A, "Größe: 5 €"]]
@@ -104,6 +105,17 @@ options-change: &options
   reports: 1
   ask: {used: [], reports: 0, error: options}
 options-change-strict: {<<: *options, strict: true, used: [], reports: 0, error: options}
+
+limit-is-raised-strict: &unread
+  runs: [[A], []]
+  strict: true
+  used: []
+  unread: 1
+  error: no longer asked
+limit-is-raised: &warned {<<: *unread, strict: null, error: null, ask: {error: no longer asked}}
+missing-file-has-arrived: {<<: *warned, strict: false}
+unread-answer-of-an-earlier-release: {<<: *warned, strict: true, upgraded: true}
+last-item-leaves-the-list: {<<: *unread, runs: [[A, B], [A, B], [A]], used: [A]}
 
 earlier-release-is-compared-as-before:
   runs: [[42 EUR, B], [4200 EUR, B], [4200 EUR, B]]

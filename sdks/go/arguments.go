@@ -126,15 +126,19 @@ func (c *Context) arguments() (_ object, err error) {
 }
 
 // addMappedArguments adds the items that belong to this instance of a mapped task in a native Dag.
+// Without a map index, as in `handoff run`, each argument that is not given gets its first item.
 func (c *Context) addMappedArguments(arguments object) (err error) {
 	task := c.dag.findTask(c.TaskID)
 	if task == nil {
 		return nil
 	}
-	index := int(c.MapIndex)
+	index := max(int(c.MapIndex), 0)
 	expanded := slices.Clone(task.expanded)
 	slices.Reverse(expanded) // as in Airflow, the last list varies fastest
 	for _, argument := range expanded {
+		if _, isGiven := arguments[argument.name]; isGiven && c.MapIndex < 0 {
+			continue
+		}
 		source := argument.items
 		if other, isTask := source.(*DagTask); isTask {
 			if source, err = c.pullResult(other.id); err != nil {

@@ -3,8 +3,12 @@ package airflowhandoff
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"os/signal"
+	"runtime"
+	"strings"
+	"sync"
 	"syscall"
 	"time"
 )
@@ -13,6 +17,12 @@ import (
 const defaultGracePeriod = 3 * time.Second
 
 const exitTerminated = 128 + int(syscall.SIGTERM)
+
+// The main goroutine, which runs the task function, comes before those that are cut.
+const maxStackBytes = 64 << 10
+
+// stackLogLock keeps a cancelled task from exiting before its goroutines are in the log.
+var stackLogLock sync.Mutex
 
 var errTerminated = errors.New("the task was cancelled by SIGTERM")
 
@@ -30,9 +40,32 @@ func cancelOnSIGTERM(grace time.Duration) context.Context {
 	signal.Notify(signals, syscall.SIGTERM)
 	go func() {
 		<-signals
+		time.AfterFunc(grace, func() { os.Exit(exitTerminated) })
+		stackLogLock.Lock()
+		defer stackLogLock.Unlock()
+		stacks := formatGoroutines() // before the cancellation wakes them
 		cancel(errTerminated)
-		time.Sleep(grace)
-		os.Exit(exitTerminated)
+		Logger(sdkLogger).Error("The task was cancelled by SIGTERM. Its goroutines were here:\n" + stacks)
 	}()
 	return ctx
+}
+
+// formatGoroutines returns the stacks of all goroutines except the calling one.
+func formatGoroutines() string {
+	buffer := make([]byte, maxStackBytes)
+	length := runtime.Stack(buffer, true)
+	_, stacks, _ := strings.Cut(string(buffer[:length]), "\n\n")
+	if length == len(buffer) {
+		stacks += "\n[further goroutines are omitted]"
+	}
+	return stacks
+}
+
+// logCancellation logs the error of a cancelled function, if it has one, after the goroutines.
+func logCancellation(err error) {
+	stackLogLock.Lock()
+	defer stackLogLock.Unlock()
+	if err != nil {
+		Logger(sdkLogger).Error(fmt.Sprintf("The cancelled function returned an error: %v", err))
+	}
 }

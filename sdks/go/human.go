@@ -21,7 +21,7 @@ type Question struct {
 
 	// If Body or Options differ when the function runs again, the answer applies and the change is logged. Strict fails
 	// the task instead, and AllowChanges omits the log message. A question that has moved to the position of another
-	// always fails the task.
+	// always fails the task. Strict also fails a task that continues without asking an answered question again.
 	Strict       bool
 	AllowChanges bool
 }
@@ -108,10 +108,15 @@ func parseAnswer(question Question, event map[string]any) (Answer, error) {
 	answer.Params, _ = copyValue(event["params_input"]).(map[string]any)
 	user, _ := event["responded_by_user"].(map[string]any)
 	answer.By, _ = user["name"].(string)
-	options, _ := event["chosen_options"].([]any)
-	for _, option := range options {
-		answer.Options = append(answer.Options, fmt.Sprint(option))
-	}
+	answer.Options = listChosenOptions(event)
 	Logger(sdkLogger).Info("Received an answer.", "subject", question.Subject, "options", answer.Options, "user", answer.By)
 	return answer, nil
+}
+
+func listChosenOptions(event object) (chosen []string) {
+	options, _ := event["chosen_options"].([]any)
+	for _, option := range options {
+		chosen = append(chosen, fmt.Sprint(option))
+	}
+	return chosen
 }

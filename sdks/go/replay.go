@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"airflowhandoff/messages"
@@ -25,12 +26,14 @@ type replay struct {
 	questionLock  sync.Mutex // makes goroutines ask in turn
 	answers       []any      // the answers that this try has received
 	replayedCount int        // how many of them have been replayed
+	mismatched    []int      // the indexes of those that met another question, and so were not returned
 	shownDigests  []string   // the digest that each of those has had in this process
 	questionError error      // set if a changed question must fail the task, even if the function continues
 	suspension    error      // set once a question is open, because a second one would replace it
 }
 
-// checkReplayComplete fails a function that has returned although a question has failed or is open.
+// checkReplayComplete fails a function that has returned although a question has failed, is open or was not
+// repeated.
 func (r *replay) checkReplayComplete() error {
 	r.questionLock.Lock()
 	defer r.questionLock.Unlock()
@@ -38,7 +41,43 @@ func (r *replay) checkReplayComplete() error {
 		return Fail("The function returned while its question was open. Return the error of AskHuman, also from " +
 			"a goroutine.")
 	}
-	return r.questionError
+	if r.questionError != nil {
+		return r.questionError
+	}
+	return r.checkUnreadAnswers(true)
+}
+
+// checkEarlyOutcome returns the function's error, or a failure if the task would continue past an unread strict answer.
+// A deferred or rescheduled task continues without its answers.
+func (r *replay) checkEarlyOutcome(err error) error {
+	selected := findOutcome(err)
+	if selected == nil || (selected.suspend == nil && selected.kind != ErrSkip) {
+		return err
+	}
+	r.questionLock.Lock()
+	defer r.questionLock.Unlock()
+	if failure := r.checkUnreadAnswers(selected.suspend != nil); failure != nil {
+		return failure
+	}
+	return err
+}
+
+// checkUnreadAnswers reports the answers that the function has not asked for again. A strict one may fail the task.
+func (r *replay) checkUnreadAnswers(mayFail bool) error {
+	for index, answer := range r.answers {
+		if index < r.replayedCount && !slices.Contains(r.mismatched, index) {
+			continue
+		}
+		recorded, _ := answer.(object)
+		event, _ := recorded["event"].(object)
+		text := fmt.Sprintf("Question %d (%q) is no longer asked, so its answer [%s] was not read. %s", index+1,
+			recorded["subject"], strings.Join(listChosenOptions(event), ", "), changeRemedy)
+		if mayFail && getContent(answer)["strict"] == true {
+			return Fail(text)
+		}
+		Logger(sdkLogger).Warn(text)
+	}
+	return nil
 }
 
 // readAnswers returns the answers that this try has received.
@@ -56,6 +95,9 @@ func readAnswers(tiContext messages.TIRunContext) []any {
 func (c *Context) describeContent(question Question) object {
 	digest := computeDigest(question)
 	content := object{"digest": digest, "options": question.Options}
+	if question.Strict {
+		content["strict"] = true
+	}
 	var twins []int
 	for index, shown := range c.shownDigests {
 		if shown == digest {
@@ -93,6 +135,7 @@ func getContent(answer any) object {
 // checkQuestion returns an error if the recorded answer must not apply to the question.
 func (c *Context) checkQuestion(recorded object, question Question, allowsRewording bool) error {
 	if recorded["subject"] != question.Subject && !allowsRewording {
+		c.mismatched = append(c.mismatched, c.replayedCount-1)
 		return fmt.Errorf("question %d changed from %q to %q: a task must ask the same questions in the same order "+
 			"each time it runs. If concurrent calls can change their order, ask before you start them. %s",
 			c.replayedCount, recorded["subject"], question.Subject, changeRemedy)

@@ -178,6 +178,7 @@ func (t *Tasks) execute(ctx *Context) terminal {
 		err = callFunction(function, ctx)
 	}
 	if parent.Err() != nil {
+		logCancellation(err)
 		return nil
 	}
 	if err == nil {
@@ -229,6 +230,7 @@ func callFunction(function Function, ctx *Context) (err error) {
 	}()
 	parent := ctx.Context // the function may replace the field
 	result, err := function(ctx)
+	waitForPanics(maxPanicWait)
 	for _, entry := range ctx.tiContext.ArgBindings {
 		binding, _ := entry.(map[string]any)
 		if binding["kind"] == "literal" && binding["from_default"] != true && !ctx.bound && ctx.resumed == nil {
@@ -236,8 +238,11 @@ func callFunction(function Function, ctx *Context) (err error) {
 				"given", binding["name"])
 		}
 	}
-	if err != nil || parent.Err() != nil {
+	if parent.Err() != nil {
 		return err
+	}
+	if err != nil {
+		return ctx.checkEarlyOutcome(err)
 	}
 	if err := ctx.checkReplayComplete(); err != nil {
 		return err

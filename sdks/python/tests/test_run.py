@@ -465,10 +465,10 @@ class Logging(unittest.TestCase):
 
     @unittest.skipUnless(hasattr(os, "fork"), "this system has no fork")
     def test_a_forked_child_writes_to_stderr(self):
-        """Its output does not interleave with its parent's."""
+        """Its output does not interleave with its parent's, and starts with its level."""
         run = run_program(startup("forks"))
         self.assertEqual(run.events(), ["loading", "of the parent"])
-        self.assertIn("of the child", run.stderr)
+        self.assertRegex(run.stderr, r"(?m)^INFO .*of the child")
 
     def test_printed_lines(self):
         """What is printed goes to stdout, its last line without a newline too."""

@@ -203,13 +203,27 @@ fn handle_startup(tasks: &Tasks, client: Client) -> Result<(), Error> {
     if context.cancellation().is_cancelled() {
         // The supervisor decides the state, and a partial result must not be stored.
         tracing::warn!("The task was cancelled by SIGTERM.");
+        if let Err(error) = &result {
+            let messages = [vec![error.to_string()], list_causes(error)].concat();
+            tracing::error!("The cancelled function returned an error: {}", messages.join(": "));
+        }
         std::process::exit(crate::cancel::EXIT_TERMINATED);
     }
-    // The function may have ignored the error of a question.
-    let result = result.and_then(|value| context.replay().check_complete().map(|()| value));
+    let result = check_questions(&context, &result).and(result);
     match result.and_then(|value| Ok(context.push_result(&value)?)) {
         Ok(()) => report_success(&context),
         Err(error) => report_error(error, &context, task),
+    }
+}
+
+/// Fails a function that has ignored the error of a question, or an answer.
+fn check_questions(context: &Context, result: &TaskResult<Vec<u8>>) -> TaskResult<()> {
+    match result {
+        Ok(_) => context.replay().check_complete(),
+        // A deferred or rescheduled task continues without its answers.
+        Err(TaskError::Park(_)) => context.replay().check_unread_answers(true),
+        Err(TaskError::Skip(_)) => context.replay().check_unread_answers(false),
+        Err(_) => Ok(()),
     }
 }
 
@@ -245,12 +259,14 @@ fn build_resume_error(name: &str, kwargs: &Value, task: &Task) -> TaskError {
 }
 
 /// Returns the task's arguments, and fetches those that are XComs.
+///
+/// Without a map index, as in `handoff run`, each mapped argument that is not given gets its first item.
 fn collect_arguments(context: &Context) -> TaskResult<Arguments> {
     let mut arguments = Arguments { entries: Vec::new(), strict: true, literal: None };
     let expanded = context.definition().map_or(&[][..], |task| &task.expanded);
     for binding in context.startup().ti_context.arg_bindings.iter().flatten() {
         let read_string = |key: &str| binding.get(key).and_then(Value::as_str).unwrap_or_default();
-        if expanded.iter().any(|(name, _)| name == read_string("name")) {
+        if context.map_index() >= 0 && expanded.iter().any(|(name, _)| name == read_string("name")) {
             continue; // `handoff test` also passes the mapped arguments
         }
         let value = if read_string("kind") == "xcom" {
@@ -265,6 +281,9 @@ fn collect_arguments(context: &Context) -> TaskResult<Arguments> {
     }
     let mut index = usize::try_from(context.map_index()).unwrap_or_default();
     for (name, source) in expanded.iter().rev() {
+        if arguments.entries.iter().any(|(given, _)| given == name) {
+            continue;
+        }
         // As in Airflow, the last list changes fastest.
         let items = list_mapped_items(context, source)?;
         let count = items.len().max(1);
@@ -379,11 +398,15 @@ fn report_error(error: TaskError, context: &Context, task: &Task) -> Result<(), 
     context.client().request(&message).map(drop)
 }
 
-fn apply_policy(error: &TaskError, context: &Context, task: &Task) -> Decision {
-    let mut causes = Vec::new();
-    if let TaskError::Error(error) = error {
-        causes.extend(chain(error).skip(1).map(ToString::to_string));
+fn list_causes(error: &TaskError) -> Vec<String> {
+    match error {
+        TaskError::Error(error) => chain(error).skip(1).map(ToString::to_string).collect(),
+        _ => Vec::new(),
     }
+}
+
+fn apply_policy(error: &TaskError, context: &Context, task: &Task) -> Decision {
+    let causes = list_causes(error);
     if causes.is_empty() {
         tracing::error!("The task function failed: {error}");
     } else {

@@ -247,7 +247,7 @@ impl Context {
             return Err(problem.into());
         }
         question.check_options()?;
-        let next_kwargs = replay.next_kwargs(&question.detail, self.resumed());
+        let next_kwargs = replay.next_kwargs(&question.detail, question.comparison, self.resumed());
         self.client().request(&CreateHITLDetailPayload { ti_id: self.ti_id().into(), ..question.detail })?;
         let suspension = Parked(Box::new(Park::Await(AwaitInputTask {
             next_method: ASK_METHOD.into(),

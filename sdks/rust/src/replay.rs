@@ -48,7 +48,7 @@ impl Replay {
         Replay { answers, ..Default::default() }
     }
 
-    /// Fails a function that has returned although a question has failed or is open.
+    /// Fails a function that has returned although a question has failed, is open or was not repeated.
     pub(crate) fn check_complete(&self) -> TaskResult<()> {
         if self.suspension.is_some() {
             return Err(TaskError::fail_without_retry(
@@ -56,7 +56,25 @@ impl Replay {
                  from a thread.",
             ));
         }
-        self.check_failure()
+        self.check_failure()?;
+        self.check_unread_answers(true)
+    }
+
+    /// Reports the answers that the function has not asked for again. A strict one may fail the task.
+    pub(crate) fn check_unread_answers(&self, may_fail: bool) -> TaskResult<()> {
+        for (index, answer) in self.answers.iter().enumerate().skip(self.used) {
+            let text = format!(
+                "Question {} ({:?}) is no longer asked, so its answer [{}] was not read. {REMEDY}",
+                index + 1,
+                get_subject(answer),
+                list_chosen_options(answer).join(", ")
+            );
+            if may_fail && get_content_field(answer, "strict") == Some(&Value::Bool(true)) {
+                return Err(TaskError::fail_without_retry(text));
+            }
+            tracing::warn!("{text}");
+        }
+        Ok(())
     }
 
     /// Fails if a question has moved, or if a strict one has changed.
@@ -146,7 +164,7 @@ impl Replay {
     }
 
     /// Returns the record of what a new question shows, with the replayed questions that show the same.
-    fn describe_new_content(&self, question: &CreateHITLDetailPayload) -> Value {
+    fn describe_new_content(&self, question: &CreateHITLDetailPayload, comparison: Comparison) -> Value {
         let digest = compute_digest(question);
         let shown = self.shown_digests.iter().enumerate();
         let twins: Vec<Value> =
@@ -154,6 +172,9 @@ impl Replay {
         let mut content = describe_content(question);
         if let (Value::Map(entries), false) = (&mut content, twins.is_empty()) {
             entries.push(("twins".into(), Value::Array(twins)));
+        }
+        if let (Value::Map(entries), Some(true)) = (&mut content, comparison.strict) {
+            entries.push(("strict".into(), Value::Bool(true)));
         }
         content
     }
@@ -164,13 +185,14 @@ impl Replay {
     pub(crate) fn next_kwargs(
         &self,
         question: &CreateHITLDetailPayload,
+        comparison: Comparison,
         resumed: Option<(&str, &Value)>,
     ) -> BTreeMap<String, Value> {
         let answers = Value::Array(self.answers.clone());
         let mut next_kwargs = BTreeMap::from([
             (ANSWERS.to_owned(), answers),
             (SUBJECT.into(), question.subject.as_str().into()),
-            (CONTENT.into(), self.describe_new_content(question)),
+            (CONTENT.into(), self.describe_new_content(question, comparison)),
         ]);
         if let Some((name, kwargs)) = resumed.filter(|(name, _)| *name != ASK_METHOD) {
             next_kwargs.insert(RESUME.into(), [("name", name.into()), ("kwargs", kwargs.clone())].into());
@@ -204,6 +226,11 @@ fn compute_digest(question: &CreateHITLDetailPayload) -> String {
 /// Returns `None` for an answer that an earlier release recorded.
 fn get_content_field<'a>(answer: &'a Value, name: &str) -> Option<&'a Value> {
     answer.get("content")?.get(name)
+}
+
+fn list_chosen_options(answer: &Value) -> Vec<&str> {
+    let options = answer.get("event").and_then(|event| event.get("chosen_options"));
+    options.and_then(Value::as_array).unwrap_or_default().iter().filter_map(Value::as_str).collect()
 }
 
 fn get_subject(answer: &Value) -> &str {

@@ -4,12 +4,14 @@ package main
 import (
 	"errors"
 	"os"
+	"time"
 
 	handoff "airflowhandoff"
 )
 
 type Script struct {
 	Strict    *bool
+	Ending    any
 	Catches   bool
 	Questions []struct {
 		Subject, Body string
@@ -40,6 +42,12 @@ func askQuestions(ctx *handoff.Context) (any, error) {
 		if err := ctx.Push("used", item.Body); err != nil {
 			return nil, err
 		}
+	}
+	switch script.Ending {
+	case "skip":
+		return nil, handoff.Skip("nothing to pay")
+	case "reschedule":
+		return nil, handoff.Reschedule(time.Now().Add(time.Minute))
 	}
 	return nil, nil
 }

@@ -3,7 +3,7 @@
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
 
-from airflow_handoff_sdk import Fail, ask_human, task
+from airflow_handoff_sdk import Fail, Skip, ask_human, reschedule, task
 
 
 @task("questions", "ask")
@@ -21,6 +21,10 @@ def ask_questions(ctx):
                 continue
             raise
         ctx.xcom.push("used", item["body"])
+    if script["ending"] == "skip":
+        raise Skip("nothing to pay")
+    if script["ending"] == "reschedule":
+        reschedule(60)
 
 
 TOOLS = ("delete", "read")

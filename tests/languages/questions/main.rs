@@ -7,6 +7,7 @@ use serde::Deserialize;
 struct Script {
     strict: Option<bool>,
     catches: bool,
+    ending: Option<String>,
     questions: Vec<Item>,
 }
 
@@ -31,7 +32,11 @@ fn ask_questions(ctx: &Context) -> TaskResult<()> {
         };
         ctx.push("used", &item.body)?;
     }
-    Ok(())
+    match script.ending.as_deref() {
+        Some("skip") => Err(TaskError::skip("nothing to pay")),
+        Some("reschedule") => ctx.reschedule(std::time::Duration::from_secs(60)),
+        _ => Ok(()),
+    }
 }
 
 fn run_tool(ctx: &Context, name: &str) -> TaskResult<()> {

@@ -7,7 +7,6 @@ To record a release, add it to ``COMMITS`` and run the ``full`` test, which writ
 from __future__ import annotations
 
 import json
-import subprocess
 from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Any
@@ -146,14 +145,9 @@ def test_python_can_read_undecoded_values(stage: Any, tmp_path: Path) -> None:
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_same_values_without_a_rebuild(stage: Any, tmp_path: Path, language: str, commit: str) -> None:
     """A program that is built with an SDK from the Git history runs under the current coordinator."""
-    if not (ROOT / ".git").exists():
-        pytest.skip("The earlier SDKs are in the Git history")
-    archive = subprocess.check_output(["git", "archive", commit, f"sdks/{language}"], cwd=ROOT)
-    subprocess.run(["tar", "-xm"], input=archive, cwd=tmp_path, check=True)
+    sdk = programs.extract_sdk(language, commit, tmp_path)
     binds = (language, commit) != ("go", "769aa2f")
-    command = programs.build(
-        language, "released", tmp_path, tmp_path / "sdks" / language, omit=() if binds else ("arguments.go",)
-    )
+    command = programs.build(language, "released", tmp_path, sdk, omit=() if binds else ("arguments.go",))
     results = report(stage, command, "read", "write", *["bind"] * binds)
     if not (path := FOLDER / f"{commit}.{language}.json").exists():
         path.write_text(json.dumps(results, indent=0, ensure_ascii=False) + "\n", encoding="utf-8")

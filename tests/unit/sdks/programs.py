@@ -10,6 +10,7 @@ import sys
 from collections.abc import Collection
 from pathlib import Path
 
+import pytest
 from tests.tools import require_tools
 
 from airflow_handoff._scaffold.starter import write_starter
@@ -46,6 +47,16 @@ def build(
     require_tools(command[0])
     subprocess.run(command, cwd=folder, env={**os.environ, "CGO_ENABLED": "0"}, check=True)
     return [str(program)]
+
+
+def extract_sdk(language: str, commit: str, parent: Path) -> Path:
+    """Write the SDK of an earlier commit, and return its folder."""
+    root = SOURCES.parents[1]
+    if not (root / ".git").exists():
+        pytest.skip("The earlier SDKs are in the Git history")
+    archive = subprocess.check_output(["git", "archive", commit, f"sdks/{language}"], cwd=root)
+    subprocess.run(["tar", "-xm"], input=archive, cwd=parent, check=True)
+    return parent / "sdks" / language
 
 
 def reporting(path: Path, *entries: dict) -> Path:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import sys
 from pathlib import Path
 
@@ -10,11 +11,11 @@ import pytest
 import yaml
 from dev.harness import build_event, mock_supervisor
 from tests.unit.operators.conversations import AskingRun, convert_to_first_format
-from tests.unit.sdks.programs import build
+from tests.unit.sdks.programs import build, extract_sdk
 
 from airflow_handoff.conformance.case import Holdings
 from airflow_handoff.conformance.runner import Target
-from airflow_handoff.conformance.trial import run_single_task
+from airflow_handoff.conformance.trial import Trial, run_single_task
 from airflow_handoff.decorators import QuestionsChanged, ask
 
 EXAMPLES = yaml.safe_load((Path(__file__).resolve().parents[3] / "sdks" / "questions.yaml").read_bytes())
@@ -68,7 +69,7 @@ def program(request, tmp_path_factory):
 
 
 def run_program(program, example, questions, previous_report=None):
-    script = {"strict": example["strict"], "catches": example["catches"]}
+    script = {"strict": example["strict"], "catches": example["catches"], "ending": example.get("ending")}
     script["questions"] = complete_questions(questions)
     changes = {"should_retry": True}
     if previous_report:
@@ -95,10 +96,48 @@ def test_ask_human(program, name):
         "used"
     ]
     assert log.count(REPORT) == example["reports"]
+    assert log.count("its answer [Approve] was not read") == example.get("unread", 0)
     assert record.report["state"] == ("failed" if example["error"] else "success")
     if example["error"]:
         assert example["error"] in log
         assert "task state store" in log
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("ending", "strict", "state"),
+    [("reschedule", True, "failed"), ("reschedule", None, "up_for_reschedule"), ("skip", True, "skipped")],
+)
+def test_unread_answer_is_reported_if_the_function_does_not_return(program, ending, strict, state):
+    example = DEFAULTS | {"strict": strict, "ending": ending}
+    record = run_program(program, example, [], run_program(program, example, ["A"]).report)
+    assert Trial(record).outcome == state
+    assert "was not read" in read_log(record)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("language", ["go", "python", "rust"])
+def test_strict_conversation_survives_an_upgrade_and_a_rollback(language, tmp_path):
+    """Release 0.9.0 neither stores nor reads whether a question is strict."""
+    targets = []
+    for name, sdk in (("old", extract_sdk(language, "1855e067", tmp_path)), ("new", None)):
+        command = build(language, "questions", tmp_path / name, sdk)
+        if language == "rust":  # Both builds write the same file.
+            command = [shutil.copy(command[0], tmp_path / name)]
+        targets.append(Target(command=tuple(command), environment=dict(os.environ)))
+    old, new = targets
+
+    def run_conversation(*runs):
+        report = None
+        for target, questions in runs:
+            report = run_program(target, DEFAULTS | {"strict": True}, questions, report).report
+        return report["state"]
+
+    assert run_conversation((old, "AB"), (new, "AB"), (old, "AB")) == "success"
+    assert run_conversation((new, "AB"), (old, "AB"), (new, "AB")) == "success"
+    assert run_conversation((old, "A"), (new, "")) == "success"
+    assert run_conversation((new, "A"), (old, "")) == "success"
+    assert run_conversation((new, "AB"), (old, "AB"), (new, "")) == "failed"
 
 
 @pytest.mark.slow

@@ -161,5 +161,5 @@ def collect_arguments(function: Callable[..., Any], context: Context) -> dict[st
         elif takes_arguments or not binding.get("from_default"):
             arguments[binding["name"]] = revive(binding.get("value"))
     if context.dag is not None:
-        arguments.update(context.dag.get_mapped_arguments(context))
+        arguments.update(context.dag.get_mapped_arguments(context, given=arguments))
     return arguments

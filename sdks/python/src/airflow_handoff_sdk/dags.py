@@ -15,7 +15,7 @@ from airflow_handoff_sdk.tasks import DAGS, ERROR_COLLECTORS, REGISTRY, Task
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import Any, Callable, Dict, Iterator, Sequence
+    from typing import Any, Callable, Collection, Dict, Iterator, Sequence
 
     from airflow_handoff_sdk.context import Context
 
@@ -327,12 +327,17 @@ class Plan:
         """Return whether a task is mapped."""
         return task_id in self.nodes and bool(self.nodes[task_id].expanded)
 
-    def get_mapped_arguments(self, context: Context) -> Body:
-        """Return the mapped arguments of the current instance. The last list varies fastest."""
+    def get_mapped_arguments(self, context: Context, given: Collection[str] = ()) -> Body:
+        """Return the mapped arguments of the current instance. The last list varies fastest.
+
+        Without a map index, as in ``handoff run``, each argument that is not *given* gets its first item.
+        """
         arguments = {}
-        index = context.map_index
+        index = max(context.map_index, 0)
         node = self.nodes.get(context.task_id)
         for name, items in reversed(node.expanded.items() if node else ()):
+            if context.map_index < 0 and name in given:
+                continue
             if isinstance(items, Node):
                 items = pull_result(context, items.task_id)
             index, position = divmod(index, len(items))

@@ -66,6 +66,8 @@ def _run_function(context: Context, task: Task) -> Any:
         result = _call_function(context, task)
     except BaseException as error:
         member = _unwrap_group(error)
+        if isinstance(member, (Suspend, Skip)):  # A deferred or rescheduled task continues without answers.
+            context.replay.check_unread_answers(may_fail=isinstance(member, Suspend))
         if member is error:
             raise
         raise member from member.__cause__

@@ -89,6 +89,7 @@ def ask_human(
     :param timeout: seconds or a ``timedelta``.
     :param strict: what happens if the body or the options differ when the function runs again. ``True`` fails
         the task, and ``False`` applies the answer. By default, the answer applies and the change is logged.
+        ``True`` also fails a task that continues without asking an answered question again.
     :raises Fail: if a strict question has changed, or if any question has moved to the position of another.
     :raises HumanTimeout: if a request without defaults times out. The task then fails without retries, unless
         the function catches the error or the retry policy decides otherwise.
@@ -100,6 +101,8 @@ def ask_human(
         message = f"options={options!r} makes each character an option. Pass a list, as in [{options!r}]."
         _report_mistake(message, strict)
     content = describe_content(subject, body, options)
+    if strict:
+        content["strict"] = True
     with replay.lock:
         event = replay.next(subject, content, strict)
         if event is not None:

@@ -6,13 +6,17 @@ import json
 import logging
 import os
 import sys
+import threading
 import time
+import traceback
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     import socket
+    from types import FrameType
     from typing import Any
 
+_MAX_FRAMES = 50
 _LEVELS = ((50, "critical"), (40, "error"), (30, "warning"), (20, "info"))
 _NUMBERS = {"critical": 50, "fatal": 50, "error": 40, "warning": 30, "warn": 30, "info": 20, "debug": 10}
 _STANDARD = frozenset(
@@ -176,7 +180,10 @@ class WireHandler(logging.Handler):
 
 
 def _write_to_stderr(data: bytes) -> None:
-    sys.stderr.write(data.decode("utf-8", "replace"))
+    """Write a record after its level, without which the coordinator would log it as an error."""
+    line = data.decode("utf-8", "replace")
+    level = json.loads(line)["level"]
+    sys.stderr.write(f"{level.upper()} {line}")
 
 
 def format_line(record: logging.LogRecord) -> bytes:
@@ -237,7 +244,7 @@ def build_exception_chain(error: BaseException | None) -> list[dict[str, Any]]:
                 "exc_notes": list(getattr(error, "__notes__", ())),
                 "syntax_error": None,
                 "is_cause": is_cause,
-                "frames": frames[-50:],
+                "frames": frames[-_MAX_FRAMES:],
                 "is_group": False,
                 "exceptions": [],
             }
@@ -245,6 +252,26 @@ def build_exception_chain(error: BaseException | None) -> list[dict[str, Any]]:
         is_cause = error.__cause__ is not None
         error = error.__cause__ or (None if error.__suppress_context__ else error.__context__)
     return chain
+
+
+def format_thread_stacks(current_frame: FrameType | None) -> str:
+    """Return the traceback of each thread. That of the calling thread ends at *current_frame*."""
+    frames = {**sys._current_frames(), threading.get_ident(): current_frame}
+    lines = []
+    for thread_id, last_frame in frames.items():
+        name = "the task" if last_frame is current_frame else f"thread {thread_id}"
+        lines.append(f"Traceback of {name} (most recent call last):")
+        innermost_calls = list(traceback.walk_stack(last_frame))[:_MAX_FRAMES]
+        for frame, number in reversed(innermost_calls):
+            lines.append(f'  File "{frame.f_code.co_filename}", line {number}, in {frame.f_code.co_name}')
+    return "\n".join(lines)
+
+
+def flush_wire_handlers() -> None:
+    """Send the records that are waiting behind one that a signal has interrupted."""
+    for handler in logging.getLogger().handlers:
+        if isinstance(handler, WireHandler):
+            handler.flush()
 
 
 def install() -> WireHandler:

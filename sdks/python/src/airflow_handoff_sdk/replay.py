@@ -57,7 +57,7 @@ class Replay:
                 self.asking_function = (next_kwargs[_RESUME]["name"], next_kwargs[_RESUME]["kwargs"])
 
     def check_complete(self) -> None:
-        """Fail a function that has returned although a question has failed or is open."""
+        """Fail a function that has returned although a question has failed, is open or was not repeated."""
         if self.failure is not None:
             raise self.failure
         if self.suspension is not None:
@@ -65,6 +65,19 @@ class Replay:
                 "The function returned while its question was open. Let the exception of ask_human() "
                 "reach the task: do not catch BaseException, and call result() on the future of a thread."
             )
+        self.check_unread_answers(may_fail=True)
+
+    def check_unread_answers(self, *, may_fail: bool) -> None:
+        """Report the answers that the function has not asked for again. A strict one may fail the task."""
+        for position, answer in enumerate(self.answers[self.used :], start=self.used + 1):
+            options = ", ".join(map(str, answer["event"].get("chosen_options") or ()))
+            text = (
+                f"Question {position} ({answer['subject']!r}) is no longer asked, so its answer [{options}] "
+                f"was not read. {_REMEDY}"
+            )
+            if may_fail and (answer.get("content") or {}).get("strict"):
+                raise Fail(text)
+            logging.getLogger("airflow_handoff_sdk").warning("%s", text)
 
     def next(self, subject: str, content: dict[str, Any], strict: bool | None) -> dict[str, Any] | None:
         """Return the event of the next answer, or ``None`` if the question is new."""

@@ -7,6 +7,7 @@ program prints the bundle manifest instead, and with ``--airflow-dags`` the seri
 
 from __future__ import annotations
 
+import logging
 import os
 import signal
 import socket
@@ -19,6 +20,7 @@ from airflow_handoff_sdk.loading import load
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from types import FrameType
     from typing import Any
 
 _USAGE = "usage: python -m airflow_handoff_sdk.run FILE_OR_MODULE --comm=HOST:PORT --logs=HOST:PORT"
@@ -116,17 +118,22 @@ class _CleanupOnSigterm:
             self._pid = os.getpid()
             signal.signal(signal.SIGTERM, self._interrupt)
 
-    def _interrupt(self, *_: object) -> None:
+    def _interrupt(self, _signal: int, frame: FrameType | None) -> None:
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
         if os.getpid() != self._pid:  # A forked child, such as a pool worker, inherits the handler.
             os.kill(os.getpid(), signal.SIGTERM)
         self.received = True
+        # Log now, because the function may catch the exception or be killed while it cleans up.
+        logging.getLogger("airflow_handoff_sdk").error(
+            "The task was cancelled by SIGTERM.\n%s", logs.format_thread_stacks(frame)
+        )
         raise Terminated
 
     def __exit__(self, *_: object) -> None:
         if signal.getsignal(signal.SIGTERM) == self._interrupt:
             signal.signal(signal.SIGTERM, signal.SIG_DFL)
         if self.received:  # The supervisor decides the state, even if the function caught the exception.
+            logs.flush_wire_handlers()
             os.kill(os.getpid(), signal.SIGTERM)
 
 
