@@ -81,7 +81,9 @@ def _describe_result_and_files(state: RequestState, outcome: str) -> dict[str, A
     fields: dict[str, Any] = {}
     # The audit log needs the result if it may differ from the one that the API server has seen, if any.
     is_decided_by_rule = outcome.endswith("_by_rule")
-    if state.result is not None and (state.result.edited or state.table or is_decided_by_rule):
+    if state.result is not None and (
+        state.result.edited or state.result.comparison or state.table or is_decided_by_rule
+    ):
         omitted_fields = None if state.table else {"table"}
         fields["result"] = state.result.model_dump(mode="json", exclude=omitted_fields)
     if state.attachments:

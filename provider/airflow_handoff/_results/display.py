@@ -13,8 +13,9 @@ from pydantic import BaseModel, RootModel
 from airflow_handoff._results import keys
 from airflow_handoff._results.values import is_frame, to_builtin_class, to_jsonable
 from airflow_handoff.compat import secrets
+from airflow_handoff.hitl.fields import resolve_schema_type
 from airflow_handoff.hitl.fields.registry import find_column_type
-from airflow_handoff.hitl.fields.rendering import fits_control
+from airflow_handoff.hitl.fields.rendering import Layout, fits_control
 from airflow_handoff.hitl.fields.temporal import ZONED
 from airflow_handoff.hitl.masking import mask_passwords
 from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
@@ -70,7 +71,10 @@ def build_shown_result(
     editable = to_jsonable_without(result, table_field, round_trip=True) if fields else {}
     edited = tuple(key for key in editable if to_field_name(key) in fields)
     in_form = tuple(
-        key for key in edited if editable[key] == json_result[key] and fits_control(json_result[key])
+        key
+        for key in edited
+        if editable[key] == json_result[key]
+        and fits_control(json_result[key], resolve_schema_type(fields[to_field_name(key)]))
     )
     without_value = without_value.model_copy(update={"edited": edited, "in_form": in_form})
     # Check the size first, because masking a huge result is slow.
@@ -81,7 +85,7 @@ def build_shown_result(
     types = _infer_record_schema([result], table_field) if table_field else infer_schema([result])
     value = dump_with_masks(mask_passwords(json_result, types))
     with_value = without_value.model_copy(update={"value": value, "types": json.dumps(types)})
-    if len(render_result(with_value, ENGLISH)) > MAX_CHARS:
+    if len(render_result(with_value, ENGLISH, layout=Layout.EXACT)) > MAX_CHARS:
         return without_value
     return with_value
 

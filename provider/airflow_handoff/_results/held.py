@@ -11,6 +11,7 @@ from pydantic import BaseModel, TypeAdapter, ValidationError
 
 from airflow_handoff._request import uploads
 from airflow_handoff._results import caveats, display, earlier, masking, overflow, transport
+from airflow_handoff._results.before_fields import BeforeFields
 from airflow_handoff._results.encoding import prepare_for_xcom
 from airflow_handoff._results.options import ResultOptions
 from airflow_handoff._results.pending import PendingResult, Release
@@ -25,6 +26,7 @@ from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import PATCH_FIELDS, digest
 from airflow_handoff.hitl.fields.display import get_default_values
 from airflow_handoff.hitl.files import File
+from airflow_handoff.hitl.presentation.field_changes import BEFORE_FILE_NAME, FieldComparison
 from airflow_handoff.hitl.presentation.result import mask_body
 from airflow_handoff.hitl.question import Answer
 from airflow_handoff.hitl.shown_masks import ShownMasks
@@ -39,8 +41,6 @@ if TYPE_CHECKING:
 DIFF_KEY = "diff"
 #: The XCom that lists the rows that were excluded from a table.
 EXCLUDED_KEY = "excluded"
-#: The attachment that compares a text result with ``before``.
-_TEXT_DIFF = "changes.diff"
 #: Airflow and Handoff decide by these XComs which tasks run.
 _RESERVED_KEYS = (keys.XCom.OUTCOME, keys.XCom.SKIPPED, keys.XCom.ROUTING, keys.XCom.ITEMS)
 
@@ -80,12 +80,13 @@ class StoredProposal:
     """A proposal whose result is in its XCom.
 
     :param digest: The digest of that result, which binds votes to it.
+    :param before_files: The attachment that shows ``before``, if there is one.
     """
 
     proposal: Proposal
     shown_result: ShownResult | None
     digest: str
-    text_diff: tuple[File, ...]
+    before_files: tuple[File, ...]
 
     def attach_to_request(self, state: RequestState) -> RequestState:
         """Return *state* as a request about this result."""
@@ -94,8 +95,10 @@ class StoredProposal:
             attachments = tuple(file for file in attachments if file != state.result.attached.file)
         if self.shown_result and self.shown_result.attached:
             attachments = (self.shown_result.attached.file, *attachments)
-        if self.text_diff:
-            attachments = (*self.text_diff, *(file for file in attachments if file.name != _TEXT_DIFF))
+        replaced_names = {file.name for file in self.before_files}
+        if state.result and state.result.comparison:
+            replaced_names.add(BEFORE_FILE_NAME)
+        attachments = (*self.before_files, *(file for file in attachments if file.name not in replaced_names))
         state = state.model_copy(update={"result": self.shown_result, "attachments": attachments})
         return state.replace_question(state.question, held=self.digest)
 
@@ -158,13 +161,12 @@ class HeldResult:
             shown_result = shown_result.model_copy(update={"table": table})
         if proposal.attached_content is not None:
             self._push_files({overflow.FILE_NAME: proposal.attached_content})
-        text = proposal.build_text_diff()
-        text_diff = () if text is None else uploads.store_attachments(self._ti, {_TEXT_DIFF: text})
+        before_files = uploads.store_attachments(self._ti, proposal.build_before_attachments())
 
         self._log_warnings(proposal)
         if self.options.edit or proposal.table:
             self.runner.extra_kwargs = {"edited": list(proposal.fields)} if proposal.fields else {}
-        return StoredProposal(proposal, shown_result, result_digest, text_diff)
+        return StoredProposal(proposal, shown_result, result_digest, before_files)
 
     def _check_outputs(self, result: Any) -> None:
         if reserved := [name for name in _RESERVED_KEYS if self._is_replaced_by_output(name, result)]:
@@ -203,6 +205,11 @@ class HeldResult:
                 '"not_secret" if it only sounds like one.',
                 ", ".join(map(repr, hidden)),
             )
+        if self.options.markdown and not isinstance(proposal.result, str | None):
+            self.runner.log.warning(
+                '"markdown" applies only to a text result, so this %s is shown without formatting.',
+                type(proposal.result).__name__,
+            )
         if proposal.read_only:
             self.runner.log.warning(
                 "Approvers cannot correct %s, because an answer cannot hold values of that size or type.",
@@ -239,6 +246,7 @@ class HeldResult:
             return state
         try:
             release = self._compute_release(state, values)
+            before_fields = self._load_before_fields(state)
         except (ResultChanged, ValueError):  # Only an approval must have valid values.
             return state
         proposed_value = previous_result.proposed_value or previous_result.value
@@ -271,6 +279,8 @@ class HeldResult:
         has_asterisks = shown_masks is not None or masking.is_masked(shown_result.value)
         if has_asterisks and shown_result.value != proposed_value:
             shown_result = shown_result.model_copy(update={"proposed_value": proposed_value})
+        if before_fields is not None:
+            shown_result = before_fields.add_comparison(shown_result, release.result)
         return state.model_copy(update={"result": shown_result})
 
     def compute_result(self, state: RequestState, values: Mapping[str, Any]) -> Any:
@@ -360,6 +370,7 @@ class HeldResult:
         stored_digest = state.result.stored_digest if state.result else None
         is_verified = stored_digest is not None
         result = self._read_and_verify(keys.XCom.PENDING_RESULT, stored_digest or state.held, is_verified)
+        self._load_before_fields(state)  # Without them, a correction could not be shown.
         hint = self.options.hint
         pending = PendingResult(result, self.fields, hint)
         if shown_table := state.table:
@@ -375,6 +386,18 @@ class HeldResult:
         if not is_verified and not earlier.matches_shown_result(state, pending):
             raise ResultChanged
         return pending
+
+    def _load_before_fields(self, state: RequestState) -> BeforeFields | None:
+        """Read ``before``, if it is compared by field.
+
+        :raises ResultChanged: If it is not the one that was shown.
+        """
+        if state.result is None or state.result.comparison is None:
+            return None
+        before_digest = FieldComparison.from_json(state.result.comparison).before_digest
+        return BeforeFields.from_xcom(
+            self._read_and_verify(keys.XCom.BEFORE, before_digest, is_verified=True)
+        )
 
     def _read_and_verify(self, key: str, expected_digest: str | None, is_verified: bool) -> Any:
         try:

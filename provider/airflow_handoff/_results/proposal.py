@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-import difflib
 import functools
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from airflow.sdk import Param
 
 from airflow_handoff._results import corrections, display, keys, masking, overflow, queries, table, transport
+from airflow_handoff._results.before_fields import BeforeFields, has_fields
 from airflow_handoff._results.options import Names, ResultOptions, list_names
 from airflow_handoff._results.table import BEFORE_LABEL, RESULT_LABEL, ResultTable
 from airflow_handoff._results.table_proposal import TableProposal
@@ -19,6 +19,8 @@ from airflow_handoff._results.values import is_frame
 from airflow_handoff.compat import secrets
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.files import File
+from airflow_handoff.hitl.presentation.field_changes import BEFORE_FILE_NAME
+from airflow_handoff.hitl.presentation.unified_diff import DIFF_FILE_NAME, build_unified_diff
 from airflow_handoff.hitl.question import MAX_INPUT_BYTES
 from airflow_handoff.hitl.state import AttachedFields, ShownResult
 
@@ -32,6 +34,7 @@ class Proposal:
     :param read_only: The fields that ``edit`` names, but that an answer cannot hold.
     :param shown_result: What approvers see, or ``None`` if the result is ``None``.
     :param attached_content: The file of the fields that are too large to be shown.
+    :param before_fields: ``before``, if it is compared by field. *before* is then the value of its XCom.
     """
 
     result: Any
@@ -41,6 +44,7 @@ class Proposal:
     read_only: tuple[str, ...]
     shown_result: ShownResult | None
     attached_content: bytes | None = None
+    before_fields: BeforeFields | None = None
 
     @classmethod
     def from_result(cls, result: Any, before: Any, body: str | None, options: ResultOptions) -> Proposal:
@@ -72,18 +76,15 @@ class Proposal:
             names += self.shown_result.table.hidden
         return names
 
-    def build_text_diff(self) -> str | None:
-        """Return a unified diff with secrets masked, if the result and ``before`` are texts."""
+    def build_before_attachments(self) -> dict[str, str]:
+        """Return the file that shows ``before`` with secrets masked, by name, unless a table does that."""
+        if self.before_fields is not None:
+            return {BEFORE_FILE_NAME: self.before_fields.build_attachment()}
         if not isinstance(self.before, str):
-            return None
-        old = secrets.redact_in_task(self.before).splitlines(keepends=True)
-        new = secrets.redact_in_task(self.result).splitlines(keepends=True)
-        lines = []
-        for line in difflib.unified_diff(old, new, "before", "after"):
-            lines.append(line)
-            if not line.endswith("\n"):
-                lines.append("\n\\ No newline at end of file\n")
-        return "".join(lines) or "No differences.\n"
+            return {}
+        old = secrets.redact_in_task(self.before)
+        new = secrets.redact_in_task(self.result)
+        return {DIFF_FILE_NAME: build_unified_diff(old, new)}
 
 
 @dataclass(frozen=True)
@@ -92,12 +93,24 @@ class _ProposalBuilder:
     options: ResultOptions
 
     def build_proposal(self, result: Any, before: Any) -> Proposal:
-        named_table = table.find_named_table(result, before, self.options)
-        is_compared = self.options.row_key is not None or (
-            isinstance(result, str) and isinstance(before, str)
+        are_texts = isinstance(result, str) and isinstance(before, str)
+        if before is None or are_texts or self.options.row_key is not None:
+            return self._choose_presentation(result, before)
+        if not (has_fields(result) and has_fields(before)):
+            raise InvalidQuestion(
+                '"before" requires "row_key", unless it and the result are both strings, or both are '
+                "dictionaries, dataclasses or models."
+            )
+        proposal = self._choose_presentation(result, before=None)
+        shown_result = proposal.shown_result or ShownResult()
+        before_fields = BeforeFields.from_value(before, proposal.result, shown_result.not_secret)
+        shown_result = before_fields.add_comparison(shown_result, proposal.result)
+        return replace(
+            proposal, before=before_fields.to_xcom(), before_fields=before_fields, shown_result=shown_result
         )
-        if before is not None and not is_compared:
-            raise InvalidQuestion('"before" requires "row_key", unless it and the result are both strings.')
+
+    def _choose_presentation(self, result: Any, before: Any) -> Proposal:
+        named_table = table.find_named_table(result, before, self.options)
         if named_table is not None:
             return self._build_with_table(named_table)
         largest_table = table.find_largest_table(result, self.options.hint)

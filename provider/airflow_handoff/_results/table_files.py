@@ -38,13 +38,16 @@ def summarize_table(review: Review) -> ShownTable:
     """Add the counts, the sums, the first changes and the first rows to a table's description."""
     changes = list(review.compare_patches(Patch(), review.patch))
     rows = list(review.released.values())[:_PREVIEW_ROWS]
-    while len(preview := rendering.render_rows(review.columns, rows, ENGLISH)) > _PREVIEW_CHARS:
+    while (
+        len(preview := rendering.render_rows(review.columns, rows, ENGLISH, review.table.key_columns))
+        > _PREVIEW_CHARS
+    ):
         rows.pop()
     summary = {
         "released_rows": len(review.released),
         "change_count": len(changes),
         "changes": tuple(
-            truncate_at_word(str(change.format_change(ENGLISH)), max_chars=300)
+            truncate_at_word(change.format_change(ENGLISH).format_summary(), max_chars=300)
             for change in changes[:_LISTED_CHANGES]
         ),
         "sums": serialize_sums(sum_released_table(review)),

@@ -49,6 +49,8 @@ MASKED_FORM = Format("record of masked form values", 1)
 REVISIONS = Format("record of revisions", 1)
 #: What the function or ``revise`` has returned, in an audit log entry of its own.
 DRAFT = Format("stored draft", 1)
+#: A field of a request's result, which earlier releases drop, and the XCom from which it is derived.
+FIELD_COMPARISON = Format("comparison with the fields of before", 1)
 #: Version 2 adds the attempt ID to every entry, and the requester and the question to answers.
 #: The history searches the JSON text, so the spacing of ``json.dumps`` and the key order are part of it:
 #: ``question`` starts with ``subject``, and the text from there to ``responded_at`` is searched.

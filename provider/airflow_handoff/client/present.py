@@ -21,6 +21,7 @@ from airflow_handoff.hitl.delivery.links import build_request_query
 from airflow_handoff.hitl.fields import command_line
 from airflow_handoff.hitl.presentation import channels
 from airflow_handoff.hitl.presentation.markdown import render_text
+from airflow_handoff.hitl.presentation.prose import Prose
 
 #: Rich's layout is too slow for longer tables.
 _MAX_WRAPPED_ROWS = 500
@@ -115,7 +116,7 @@ def _describe_deadline(request: Request) -> str | None:
 
 
 def render_body_text(request: Request) -> str:
-    """Return the body as users read it, without rows that the deciding answer has outdated."""
+    """Return the body as users read it, without values that the deciding answer has outdated."""
     return render_text((request.description or {}).get("body") or request.body, limit=None)
 
 
@@ -136,6 +137,15 @@ def replace_control_characters(text: str) -> str:
     return "".join(char if char.isprintable() or char == "\n" else " " for char in text)
 
 
+def _sanitize_prose(text: str) -> str:
+    """Like :func:`replace_control_characters`, but keep the joiners in emoji and in words."""
+    chars = list(replace_control_characters(text))
+    for index in Prose(text).ordinary:
+        if not text[index].isspace():
+            chars[index] = text[index]
+    return "".join(chars)
+
+
 def print_request_details(request: Request, url: str) -> None:
     """Print the details of a request."""
     rows = [*_build_question_rows(request), *_build_status_rows(request, url)]
@@ -146,7 +156,8 @@ def print_request_details(request: Request, url: str) -> None:
     rows += [("timeline", "\n".join(_describe_events(request.timeline)) or None)]
     for name, value in rows:
         if value is not None:
-            first_line, *other_lines = replace_control_characters(str(value)).split("\n")
+            sanitize = _sanitize_prose if name == "body" else replace_control_characters
+            first_line, *other_lines = sanitize(str(value)).split("\n")
             click.echo(f"{name + ':':<9} {first_line}")
             for text in other_lines:
                 click.echo(f"{'':<10}{text}".rstrip())
@@ -201,7 +212,8 @@ def _describe_status(request: Request) -> str | None:
 def _describe_download(request: Request) -> str | None:
     description = request.description or {}
     has_table = (request.handoff or {}).get("table")
-    if not (has_table or description.get("sums") or description.get("body")):
+    has_corrected_rows = description.get("body") and not request.form.keys().isdisjoint(PATCH_FIELDS)
+    if not (has_table or description.get("sums") or has_corrected_rows):
         return None
     return f"To save all of them, run: handoff download {shlex.quote(str(request.ref))}"
 
@@ -221,7 +233,7 @@ def _describe_events(events: Iterable[Mapping[str, Any]]) -> Iterator[str]:
         comment = f": {event['comment']}" if event["comment"] else ""
         time = times.format_local_time(event["at"])
         yield _sanitize_line(f"{time}  {event['user']} {event['action']}{notes}{comment}")
-        for change in event["changes"]:
+        for change in event.get("change_summaries", event["changes"]):  # Servers before 0.10 have none.
             yield _sanitize_line(f"  {change}")
         if omitted_count := event["change_count"] - len(event["changes"]):
             yield f"  and {omitted_count:,} more"

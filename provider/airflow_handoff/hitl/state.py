@@ -276,6 +276,7 @@ class ShownResult(_FrozenModel):
         the day. Before 0.4, requests have none, and their result was not compared with its XCom.
     :param attached: The fields that are in an attachment, because they are too large for *value*.
     :param proposed_value: *value* before any correction, if it has changed since, and either has asterisks.
+    :param comparison: How the fields differ from those of ``before``, as the JSON of a ``FieldComparison``.
     """
 
     value: str | None = None
@@ -291,6 +292,7 @@ class ShownResult(_FrozenModel):
     stored_digest: str | None = None
     attached: AttachedFields | None = None
     proposed_value: str | None = None
+    comparison: str | None = None
 
     @property
     def is_correctable(self) -> bool:

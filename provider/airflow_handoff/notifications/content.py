@@ -133,7 +133,7 @@ def describe_final_changes(state: RequestState, event: Mapping[str, Any]) -> lis
     )
     if changes and result.is_hidden_from_messages(state):
         return ["The values were corrected."]
-    return _truncate_changes([f"Changed {change}" for change in changes])
+    return _truncate_changes([f"Changed {change.format_summary()}" for change in changes])
 
 
 def _drop_patch_and_comment(state: RequestState, values: Mapping[str, Any]) -> dict[str, Any]:

@@ -28,6 +28,7 @@ from airflow_handoff.compat.structure import MappedOperator, add_mapped_task_che
 from airflow_handoff.compat.taskflow import DecoratedOperator, task_decorator_factory
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import PATCH_FIELDS, digest
+from airflow_handoff.hitl.fields.rendering import Layout
 from airflow_handoff.hitl.policy import CONTINUE
 from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
 from airflow_handoff.hitl.presentation.result import (
@@ -98,8 +99,8 @@ class Question:
     :param response_timeout: How long to wait for an answer.
     :param result: For ``@task.approval``, the value to show and to return on approval. Defaults to the body.
         ``revise`` uses it to replace a rejected result.
-    :param before: For ``@task.approval``, the rows or the text that the result replaces. Approvers see the
-        differences.
+    :param before: For ``@task.approval``, the rows, the text or the fields that the result replaces.
+        Approvers see the differences.
     :param attachments: Files for approvers to review, by name.
     """
 
@@ -445,7 +446,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
                 f"The result has more than {MAX_CHARS:,} characters, which is the most that approvers can be "
                 'shown. Return less, or summarize it in "body".'
             )
-        overrides["body"] = result if is_text else render_result(shown_result, ENGLISH)
+        overrides["body"] = result if is_text else render_result(shown_result, ENGLISH, layout=Layout.EXACT)
         return Question(**overrides), stored_proposal
 
     def _expose_question(self, state: RequestState) -> Mapping[str, Any]:

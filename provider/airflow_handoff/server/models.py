@@ -374,7 +374,7 @@ class RequestDescription(BaseModel):
     asked_again: str | None = Field(description="How it was decided before its task was cleared.")
     due_at: datetime | None = Field(description="Its deadline, or the Dag run's timeout if that is earlier.")
     at_deadline: str | None = Field(description="A sentence about what happens then.")
-    body: str | None = Field(description="What to show instead of the stored body, if its rows are outdated.")
+    body: str | None = Field(description="What to show instead of the stored body, if that is outdated.")
     sums: list[str] = Field(description="The sums of its table after corrections, in English.")
 
 
@@ -386,6 +386,9 @@ class TimelineEvent(BaseModel):
     action: str
     comment: str | None
     changes: list[str] = Field(description="The first ten of the `change_count` corrections.")
+    change_summaries: list[str] = Field(
+        description="Like `changes`, with only the changed passages of long texts."
+    )
     change_count: int
     notes: list[str]
 

@@ -7,6 +7,7 @@ from typing import Any
 
 from airflow_handoff.hitl.fields import rendering
 from airflow_handoff.hitl.fields.base import Formats
+from airflow_handoff.hitl.fields.rendering import Layout
 from airflow_handoff.hitl.question import Vote
 from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.tables.correction import Change, Form, Redact, build_form_type, find_corrections
@@ -39,9 +40,9 @@ def format_changes(
 
 
 def format_as_markdown(
-    form: Form, values: Mapping[str, Any], formats: Formats, *, numbered: bool = False
+    form: Form, values: Mapping[str, Any], formats: Formats, *, layout: Layout = Layout.MESSAGE
 ) -> str:
     """Format form values as Markdown tables."""
     if not values:
         return ""
-    return rendering.render_typed_value(build_form_type(form), values, formats, numbered=numbered)
+    return rendering.render_typed_value(build_form_type(form), values, formats, layout=layout)

@@ -1,10 +1,11 @@
-"""Describe what a vote has corrected, for the tally."""
+"""Describe what a vote has corrected, for the tally and for Airflow's tab."""
 
 from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
+from typing import NamedTuple
 
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.approvers import join_with_and
@@ -12,11 +13,41 @@ from airflow_handoff.hitl.fields import resolve_field_type
 from airflow_handoff.hitl.presentation.result import get_correction_field_names, is_hidden_from_messages
 from airflow_handoff.hitl.question import Vote
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.tables.correction import list_patch_corrections
+from airflow_handoff.hitl.tables.correction import Form, list_patch_corrections
 
 #: The maximum number of corrected fields listed individually.
 _MAX_CHANGES = 5
 _PLAIN_CONTROLS = ("number", "date", "time", "boolean", "choice")
+
+
+class CorrectedFields(NamedTuple):
+    """The labels of the fields that one user has corrected."""
+
+    user_name: str
+    labels: tuple[str, ...]
+
+
+def list_corrected_fields(
+    form: Form, changes: Iterable[tuple[str, Iterable[str]]]
+) -> tuple[CorrectedFields, ...]:
+    """Group corrections by their author.
+
+    :param changes: For each answer, the name of its user and those of the fields that it has changed.
+    """
+    labels_by_user: dict[str, list[str]] = {}
+    for user_name, names in changes:
+        labels_by_user.setdefault(user_name, []).extend(_format_field_label(form, name) for name in names)
+    return tuple(
+        CorrectedFields(user_name, tuple(dict.fromkeys(labels)))
+        for user_name, labels in labels_by_user.items()
+        if labels
+    )
+
+
+def _format_field_label(form: Form, name: str) -> str:
+    if name in PATCH_FIELDS:
+        return "the table"
+    return resolve_field_type(form[name]).format_label(name) if name in form else name
 
 
 def describe_changes(state: RequestState, vote: Vote, secret_fields: Collection[str]) -> str:

@@ -25,6 +25,7 @@ from airflow_handoff.hitl.presentation.checklist import (
     list_checklist_items,
     summarize_checklist,
 )
+from airflow_handoff.hitl.presentation.corrections import CorrectedFields, list_corrected_fields
 from airflow_handoff.hitl.presentation.earlier_attempts import (
     EarlierAttempts,
     describe_earlier_decision,
@@ -37,7 +38,7 @@ from airflow_handoff.hitl.presentation.status import Ending, Reply, Status, desc
 from airflow_handoff.hitl.presentation.table_sums import TableSum, parse_sums
 from airflow_handoff.hitl.question import REJECT, Question, Respondent
 from airflow_handoff.hitl.state import RequestState, ShownTable
-from airflow_handoff.hitl.votes import map_awaited_users
+from airflow_handoff.hitl.votes import list_current_votes, map_awaited_users
 
 #: The longest body that a list displays, as visible text and as Markdown source.
 MAX_BODY_CHARS = 240
@@ -56,6 +57,7 @@ class Circumstances(NamedTuple):
     :param deadline: The response deadline, or the timeout of the Dag run if that is earlier.
     :param has_earlier_values: Whether its page shows form values from earlier in the run.
     :param has_blocked_work: Whether its page warns that later tasks cannot run.
+    :param final_corrections: Who has corrected which fields of a request that has ended.
     """
 
     asked_at: datetime | None = None
@@ -67,6 +69,7 @@ class Circumstances(NamedTuple):
     deadline: datetime | None = None
     has_earlier_values: bool = False
     has_blocked_work: bool = False
+    final_corrections: tuple[CorrectedFields, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -102,6 +105,7 @@ class Description:
             users += [vote.stands_in_for for vote in line.approvals if vote.stands_in_for]
         names = {user.name for user in users}
         names.update(name for reply in self.replies for name in (reply.name, reply.on_behalf_of) if name)
+        names.update(correction.user_name for correction in self._corrections)
         return names | self.circumstances.earlier.list_user_names()
 
     def describe_status(self, format_name: NameFormatter = str) -> Status:
@@ -117,6 +121,21 @@ class Description:
         if self.checklist is None or self.checklist.is_single_answer:
             return []
         return list_checklist_items(self.checklist, format_name)
+
+    def describe_corrections(self, format_name: NameFormatter = str) -> str:
+        """Return who has corrected which fields in this round, or an empty string if nobody has."""
+        return " ".join(
+            f"{format_name(user_name)} corrected {join_with_and(labels)}."
+            for user_name, labels in self._corrections
+        )
+
+    @property
+    def _corrections(self) -> tuple[CorrectedFields, ...]:
+        if self.ending or self.state is None:
+            return self.circumstances.final_corrections
+        votes = [vote for vote in list_current_votes(self.state) if vote.approved]
+        changes = [(vote.respondent.name, vote.changed) for vote in votes if vote.respondent]
+        return list_corrected_fields(self.question.form, changes)
 
     def describe_timeout(self) -> str:
         """Return what happens at the deadline, or an empty string if it has none or no state."""

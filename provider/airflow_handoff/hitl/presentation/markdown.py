@@ -10,6 +10,7 @@ from html import escape
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from airflow_handoff.hitl.presentation.addresses import is_web_address
 from airflow_handoff.hitl.question_parts import MAX_BODY_CHARS
 
 if TYPE_CHECKING:
@@ -28,6 +29,7 @@ _BLANK_HEAD = re.compile(r"<thead>\s*<tr>\s*(?:<th></th>\s*)+</tr>\s*</thead>\s*
 _STACKED_COLUMNS = 4
 #: On a page, a longer table scrolls instead, with its header in view.
 MAX_UNSCROLLED_ROWS = 5
+_MAX_SHORT_CELL_CHARS = 24
 _TABLE = re.compile(r"<table[^>]*>(.*?)</table>", re.DOTALL)
 _SHORT_NUMBER = re.compile(r"-?\d[\d.,'\u2019\u00a0\u202f]{0,30}")
 #: An address without a scheme, after ``www.``. Other bare names, such as ``model.py``, are not links.
@@ -52,6 +54,9 @@ def _get_parser(*, for_html: bool = False, on_page: bool = False) -> MarkdownIt:
     parser.enable(["table", "strikethrough"]).disable(["html_block", "html_inline"])
     # A URL is shown as it was written, without decoding percent signs or Punycode.
     parser.normalizeLinkText = lambda link: link  # type: ignore[method-assign]
+    if on_page:
+        encode_link = parser.normalizeLink
+        parser.normalizeLink = lambda url: url if is_web_address(url) else encode_link(url)  # type: ignore[method-assign]
     if for_html and parser.linkify is not None:
         parser.enable("linkify")
         if not hasattr(parser.linkify, "pretest"):
@@ -127,6 +132,8 @@ def render_html(text: str | None, limit: int | None = MAX_CHARS, *, on_page: boo
         if token.children:
             token.children = list(_replace_images(token.children, on_page=on_page))
     _annotate_tables(tokens)
+    if on_page:
+        _mark_long_cells(tokens)
     html = _BLANK_HEAD.sub("", parser.renderer.render(tokens, parser.options, {}))
     # The pages' Content-Security-Policy forbids inline styles.
     html = re.sub(r'(<t[hd]) style="text-align:(\w+)"', r'\1 align="\2"', html)
@@ -142,6 +149,15 @@ def _wrap_long_table(table: re.Match[str]) -> str:
     frame = '<div class="scroll" role="group" aria-label="Table" tabindex="0">'
     rows = re.sub(r'<span class="column" hidden>[^<]*</span>', "", table[1])
     return f'{frame}<table class="grid">{rows}</table></div>'
+
+
+def _mark_long_cells(tokens: Sequence[Token]) -> None:
+    """Mark the cells that keep their line breaks, and that may break a word so that other cells need not."""
+    for token, content in pairwise(tokens):
+        if token.type == "td_open" and (
+            len(content.content) > _MAX_SHORT_CELL_CHARS or "&#10;" in content.content
+        ):
+            token.attrSet("class", "long-text")
 
 
 def _annotate_tables(tokens: Sequence[Token]) -> None:

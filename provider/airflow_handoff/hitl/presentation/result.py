@@ -9,9 +9,11 @@ from typing import Any
 
 from airflow_handoff.compat.masking import MASK
 from airflow_handoff.hitl import PATCH_FIELDS
-from airflow_handoff.hitl.fields import Formats, rendering
+from airflow_handoff.hitl.fields import Formats, rendering, resolve_schema_type
 from airflow_handoff.hitl.fields.numbers import format_count, format_row_count
+from airflow_handoff.hitl.fields.rendering import Layout
 from airflow_handoff.hitl.files import File
+from airflow_handoff.hitl.presentation.field_changes import FieldComparison, render_comparison
 from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
 from airflow_handoff.hitl.presentation.table_sums import describe_sums, parse_sums
 from airflow_handoff.hitl.presentation.text import escape_markdown, reveal_invisible
@@ -39,7 +41,7 @@ def _join_paragraphs(*paragraphs: str | None) -> str:
 
 
 def render_result(
-    result: ShownResult, formats: Formats, omit: Collection[str] = (), *, numbered: bool = False
+    result: ShownResult, formats: Formats, omit: Collection[str] = (), *, layout: Layout = Layout.MESSAGE
 ) -> str:
     """Return a result as Markdown, without the fields in *omit*."""
     if result.value is None:
@@ -53,7 +55,45 @@ def render_result(
         value = {key: item for key, item in value.items() if key not in omit}
         if not value:
             return ""
-    return rendering.render_value(value, formats, json.loads(result.types), numbered=numbered)
+    if layout is Layout.PAGE and has_lone_text(result):
+        return rendering.render_value(value["value"], formats, layout=layout)
+    return rendering.render_value(value, formats, json.loads(result.types), layout=layout)
+
+
+def has_lone_text(result: ShownResult) -> bool:
+    """Return whether the result is one editable text, whose field needs no label."""
+    if result.edited != ("value",) or result.table:
+        return False
+    return result.markdown or find_lone_text(*split_into_fields(result, {})) is not None
+
+
+def find_lone_text(values: Mapping[str, Any], schemas: Mapping[str, Any]) -> str | None:
+    """Return the text that these fields of a result stand for, if it is all that they have.
+
+    A snapshot has an editable text in Markdown under both names.
+    """
+    if not values or not values.keys() <= {"result", "value"}:
+        return None
+    text, *copies = values.values()
+    is_formatted = any(resolve_schema_type(schemas.get(name)).checks_type for name in values)
+    if isinstance(text, str) and not is_formatted and copies in ([], [text]):
+        return text
+    return None
+
+
+def read_comparison(result: ShownResult | None) -> FieldComparison | None:
+    """Return how a result differs from the fields of ``before``, unless a correction has outdated that."""
+    if result is None or result.comparison is None or (result.is_outdated and result.is_correctable):
+        return None
+    return FieldComparison.from_json(result.comparison)
+
+
+def _render_with_comparison(result: ShownResult, formats: Formats, omit: Collection[str] = ()) -> str:
+    text = render_result(result, formats, omit)
+    comparison = read_comparison(result)
+    if comparison is None:
+        return text
+    return _join_paragraphs(render_comparison(comparison, formats), text and "**All fields**", text)
 
 
 def list_computed_fields(result: ShownResult) -> set[str]:
@@ -132,9 +172,15 @@ def render_full_body(state: RequestState, formats: Formats = ENGLISH) -> str | N
         if not files:
             return state.question.body
         return _join_paragraphs(state.question.body, files)
-    parts = (render_result(state.result, formats), _render_table_summary(state.table, with_rows=True), files)
-    body = get_description(state)
-    result = _join_paragraphs(*parts)
+    parts = (
+        _render_with_comparison(state.result, formats),
+        _render_table_summary(state.table, with_rows=True),
+        files,
+    )
+    return _join_body_and_result(get_description(state), _join_paragraphs(*parts))
+
+
+def _join_body_and_result(body: str, result: str) -> str:
     if not body:
         return result
     # An unclosed comment or code block in the body would swallow what follows it.
@@ -148,24 +194,23 @@ def upgrade_row_body(body: str) -> str:
     return _EARLIER_TALLY.sub("", body).replace(_EARLIER_ROWS_ADVICE, ROWS_ADVICE)
 
 
-def remove_result_from_body(body: str, result: ShownResult) -> str:
-    """Return the body of a HITL row without its result, whose table the deciding answer has corrected."""
-    if not result.is_private:
-        description = result.notice
-    elif body.startswith("### Result\n\n") and "\n\n### Description\n\n" in body:
-        description = body.partition("\n\n### Description\n\n")[2]
+def render_corrected_body(description: str, result: ShownResult) -> str:
+    """Return what replaces the body of a HITL row whose result the deciding answer has corrected."""
+    if result.is_outdated:
+        text = "The result was corrected. Handoff's request page has the released values."
+    elif result.table:
+        advice = "The result was corrected. Handoff's request page has the released rows."
+        text = _join_paragraphs(advice, _render_with_comparison(result, ENGLISH))
     else:
-        description = body.rpartition("\n\n### Result\n\n")[0]
-    return _join_paragraphs(
-        "The rows were corrected. Handoff's request page has the released ones.", description
-    )
+        text = _render_with_comparison(result, ENGLISH)
+    return _join_body_and_result(description, text)
 
 
 def render_message_body(state: RequestState) -> str:
     """Return the body for emails and chat messages, which list the form's values separately."""
     result_text = ""
     if state.result is not None and not is_hidden_from_messages(state):
-        result_text = render_result(state.result, ENGLISH, list_keys_shown_as_form_values(state))
+        result_text = _render_with_comparison(state.result, ENGLISH, list_keys_shown_as_form_values(state))
     return _join_paragraphs(get_description(state), result_text, render_table_and_files(state))
 
 
@@ -174,7 +219,10 @@ def render_shared_body(state: RequestState) -> str:
     result = state.result
     if result is None or is_hidden_from_messages(state):
         return render_message_body(state)
-    result_text = "" if result.markdown and result.edited else render_result(result, ENGLISH, result.edited)
+    if not result.is_correctable:
+        result_text = _render_with_comparison(result, ENGLISH)
+    else:
+        result_text = "" if result.markdown else render_result(result, ENGLISH, result.edited)
     table = result.table
     if table and table.editable:
         table = table.model_copy(update={"changes": (), "change_count": 0})

@@ -144,7 +144,7 @@ def describe_corrections(
             author = _format_author(Correction("changed", field="").attribute_to(vote))
             lines.append(f"{author} changed the result.")
     lines += [
-        f"{_format_author(change)} changed {change.format_change(formats)}"
+        f"{_format_author(change)} changed {change.format_change(formats).format_summary()}"
         for change in list_form_corrections(state, redact, hidden)
     ]
     return tuple(dict.fromkeys(lines))

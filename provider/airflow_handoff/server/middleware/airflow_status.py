@@ -54,6 +54,8 @@ def _render_status(description: Description, names: DisplayNames) -> list[str]:
         paragraphs.insert(0, f"**{_escape_line(sentence)}**")
     if description.ending is None and (sentence := describe_plain_rejection(description.state)):
         paragraphs.append(_escape_line(sentence))
+    if sentence := description.describe_corrections(names.format_name):
+        paragraphs.append(f"**{_escape_line(sentence)}**")
     if sentence := description.describe_uncounted_answers(names.format_name):
         paragraphs.append(f"**{_escape_line(sentence)}**")
     return [*paragraphs, *(f"**{_escape_line(line)}**" for line in describe_sums(description.sums, ENGLISH))]

@@ -14,16 +14,18 @@ from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import attempts, audit_log, xcoms
 from airflow_handoff._store.audit_log import AnyLogEntry
 from airflow_handoff._store.records import RequestRow
-from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.presentation.description import Circumstances, Description, describe_request
-from airflow_handoff.hitl.presentation.result import remove_result_from_body, upgrade_row_body
 from airflow_handoff.hitl.presentation.status import Ending, Reply, list_replies
 from airflow_handoff.hitl.question import APPROVE, Question, Respondent, Vote
 from airflow_handoff.hitl.seating import seat_votes
-from airflow_handoff.hitl.state import ShownResult, ShownTable
-from airflow_handoff.hitl.tables.review import Patch
+from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.verdict import Approved, Counted, Rejected
 from airflow_handoff.server.services.audit.requests import RecordedRequest, TaskRequests, read_task_requests
+from airflow_handoff.server.services.final_corrections import (
+    list_final_corrections,
+    parse_recorded_result,
+    read_final_bodies,
+)
 from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.tasks import turned_away
@@ -47,6 +49,7 @@ def read_descriptions(requests: Sequence[StoredRequest]) -> list[Description]:
     requests = [request.copy_with_vote_counted() for request in requests]
     closed_requests = [request for request in requests if not request.is_open]
     outcomes = read_outcomes(closed_requests) if closed_requests else {}
+    final_bodies = read_final_bodies(closed_requests, outcomes)
     entries_by_task = _read_entries(requests)
     tasks_with_past = read_task_requests(select_tasks_with_past(requests))
     now = datetime.now(timezone.utc)
@@ -61,7 +64,9 @@ def read_descriptions(requests: Sequence[StoredRequest]) -> list[Description]:
             if record.ti_id in tasks_with_past:
                 circumstances = circumstances._replace(earlier=read_earlier_attempts(request, recorded))
         else:
-            circumstances = _read_closed_circumstances(request, outcomes.get(record.ti_id), recorded.current)
+            circumstances = _read_closed_circumstances(
+                request, outcomes.get(record.ti_id), recorded.current, final_bodies.get(record.ti_id)
+            )
         question = request.question if record.row else Question(subject=record.task_id, options=())
         descriptions.append(describe_request(question, request.state, circumstances, now))
     return descriptions
@@ -90,7 +95,7 @@ def _read_open_circumstances(
 
 
 def _read_closed_circumstances(
-    request: StoredRequest, outcome: Outcome | None, recorded: RecordedRequest
+    request: StoredRequest, outcome: Outcome | None, recorded: RecordedRequest, final_body: str | None
 ) -> Circumstances:
     ending = _read_ending(request, outcome, recorded)
     recorded_time = None
@@ -100,35 +105,16 @@ def _read_closed_circumstances(
             recorded_time = _TIME.validate_python(outcome.get("asked_at"))
         final_table = read_final_table(outcome)
     asked_at = _read_creation_time(request, recorded, ending.replies, recorded_time)
-    return Circumstances(asked_at, ending, final_table, _build_final_body(request, outcome, ending))
-
-
-def _build_final_body(request: StoredRequest, outcome: Outcome | None, ending: Ending) -> str | None:
-    """Return the body without its table if the deciding answer has changed a row."""
-    row = request.record.row
-    if row is None or ending.options != (APPROVE,) or row.params_input.keys().isdisjoint(PATCH_FIELDS):
-        return None
-    result = request.state.result if request.state else None
-    if result is None and outcome is not None:
-        with contextlib.suppress(ValidationError):
-            result = ShownResult.model_validate(outcome.get("result"))
-    if result is None or result.table is None:
-        return None
-    shown_values = {name: field["value"] for name, field in row.fields.items()}
-    if Patch.from_form_values(shown_values | row.params_input) == Patch.from_form_values(shown_values):
-        return None
-    return remove_result_from_body(upgrade_row_body(row.body or ""), result)
+    if ending.options != (APPROVE,):
+        return Circumstances(asked_at, ending, final_table)
+    corrections = list_final_corrections(request, outcome)
+    return Circumstances(asked_at, ending, final_table, final_body, final_corrections=corrections)
 
 
 def read_final_table(outcome: Outcome | None) -> ShownTable | None:
     """Return the table that a task has recorded with its outcome. This needs no query."""
-    result = outcome.get("result") if outcome else None
-    if not isinstance(result, Mapping) or result.get("is_outdated") or not result.get("table"):
-        return None
-    try:
-        return ShownTable.model_validate(result["table"])
-    except ValidationError:
-        return None
+    result = parse_recorded_result(outcome)
+    return None if result is None or result.is_outdated else result.table
 
 
 def _read_creation_time(

@@ -202,7 +202,7 @@ def test_tables_are_compared_by_cell_and_escaped() -> None:
     after = {"lines": [rows[1], {"item": "d", "unit_price": "1200.50"}]}
     removed, edited = display.format_changes(form, {"lines": rows}, after, Formats("de"))
     assert str(removed) == "Lines, a removed: Item: a, Unit price: 1,00"
-    assert edited == ("Lines, row 2 (d), Unit price", "1,00", "1.200,50", ("lines", 1))
+    assert edited[:4] == ("Lines, row 2 (d), Unit price", "1,00", "1.200,50", ("lines", 1))
     neighbors = display.format_changes(
         form, {"lines": rows}, {"lines": [rows[0], after["lines"][1]]}, Formats("de")
     )

@@ -6,12 +6,14 @@ from typing import NamedTuple
 
 from airflow_handoff._text import format_count_with_noun, shorten_text
 from airflow_handoff.hitl.fields import Formats, resolve_field_type
+from airflow_handoff.hitl.fields.rendering import Layout
 from airflow_handoff.hitl.presentation.description import MAX_BODY_CHARS, MAX_SOURCE_CHARS
 from airflow_handoff.hitl.presentation.markdown import render_preview
 from airflow_handoff.hitl.presentation.result import (
     describe_row_counts,
     get_correction_field_names,
     get_description,
+    has_lone_text,
     render_result,
 )
 from airflow_handoff.hitl.presentation.table_sums import describe_sums, parse_sums
@@ -42,12 +44,13 @@ def build_preview(request: StoredRequest, formats: Formats) -> str:
     # After a correction, a body still has the original values.
     is_outdated = state is not None and result is None and authors.describe_corrections(state)
     parts = []
-    if state is not None and state.files:
+    is_lone_text = result is not None and has_lone_text(result)
+    if state is not None and (state.files or is_lone_text):
         if state.attachments:
             parts.append(format_count_with_noun(len(state.attachments), "attachment"))
         text = f"{get_description(state)}\n\n"
         if result:
-            text += render_result(result, formats)
+            text += render_result(result, formats, layout=Layout.PAGE if is_lone_text else Layout.MESSAGE)
     else:
         text = request.render_body_and_result(formats)
     if not is_outdated:

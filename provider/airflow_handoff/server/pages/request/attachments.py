@@ -10,12 +10,15 @@ from typing import NamedTuple
 
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.files import MB, File
+from airflow_handoff.hitl.presentation.field_changes import BEFORE_FILE_NAME
 from airflow_handoff.hitl.presentation.text import reveal_invisible
+from airflow_handoff.hitl.presentation.unified_diff import DIFF_FILE_NAME, parse_hunks
 from airflow_handoff.server.services import request_files
 
 _MAX_IMAGE_BYTES = 2 * MB
 _MAX_TEXT_LINES = 200
 _MAX_TEXT_CHARS = 40_000
+_MAX_COMPARED_CHARS = 400_000
 _IMAGE_SIGNATURES = {
     "png": rb"\x89PNG\r\n\x1a\n",
     "jpeg": rb"\xff\xd8\xff",
@@ -32,6 +35,7 @@ class Preview(NamedTuple):
 
     :param image: A ``data:`` URL.
     :param lines: The first lines of a text, each with its CSS class.
+    :param hunks: The old and the new passages, if it compares a text with its ``before``.
     """
 
     file: File
@@ -40,6 +44,12 @@ class Preview(NamedTuple):
     image: str = ""
     lines: Sequence[tuple[str, str]] = ()
     is_partial: bool = False
+    hunks: Sequence[tuple[str, str]] = ()
+
+    @property
+    def is_compared(self) -> bool:
+        """Whether the page has a comparison that says as much."""
+        return bool(self.hunks) or self.name == BEFORE_FILE_NAME
 
 
 def iter_previews(record: RequestRecord, attachments: Sequence[File]) -> Iterator[Preview]:
@@ -82,6 +92,8 @@ def _add_text_preview(preview: Preview, data: bytes) -> Preview:
         return preview
     if not text or "\0" in text or _DOCUMENT_START.match(text) or name.endswith((".svg", ".html", ".htm")):
         return preview
+    if name == DIFF_FILE_NAME and len(text) <= _MAX_COMPARED_CHARS:
+        preview = preview._replace(hunks=parse_hunks(text))
     is_diff = name.endswith((".diff", ".patch"))
     excerpt = text[:_MAX_TEXT_CHARS]
     if not is_diff:  # In a diff, a line ending may be the only change.

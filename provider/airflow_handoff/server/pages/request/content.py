@@ -10,9 +10,12 @@ from airflow_handoff._schema import entries
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import Formats, display, rendering, resolve_schema_type
 from airflow_handoff.hitl.fields.containers import ListType, Record
+from airflow_handoff.hitl.fields.rendering import Layout
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.presentation import result
+from airflow_handoff.hitl.presentation.field_changes import BEFORE_FILE_NAME, format_difference
 from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
+from airflow_handoff.hitl.presentation.prose import Prose
 from airflow_handoff.hitl.presentation.status import Status
 from airflow_handoff.hitl.question import APPROVE, COMMENT, FINAL_KEY, FormField, to_field_name
 from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
@@ -20,6 +23,8 @@ from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.server.pages.html import render_markdown
 from airflow_handoff.server.pages.request.controls import Form, TableControl
 from airflow_handoff.server.services.audit import reading, snapshots
+from airflow_handoff.server.services.final_corrections import parse_recorded_result
+from airflow_handoff.server.services.lists.runs import read_outcomes
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 
 #: The HITL row of a closed request has a body and a result.
@@ -72,7 +77,7 @@ def build_content(
     if not is_pending:
         masked_values = request.build_masker()(listed_values)
         page["submitted"] = render_markdown(
-            display.format_as_markdown(form, masked_values, formats, numbered=True)
+            display.format_as_markdown(form, masked_values, formats, layout=Layout.PAGE)
         )
     if state is not None and state.result is not None:
         shown_result = state.result
@@ -105,16 +110,41 @@ def _build_result_content(
     )
     keys_in_form = tuple(key for key in keys_in_form if to_field_name(key) not in oversized_fields)
     return {
+        **_build_comparison(shown_result, formats),
+        "has_lone_text": result.has_lone_text(shown_result),
+        "repeats_inputs": is_pending and _has_concealed_text(shown_result, state.question.form),
         "too_long": oversized_fields,
         "not_recalculated": _list_fixed_number_labels(shown_result),
         "calculated": calculated_columns,
         "body": render_markdown(result.get_description(state)),
         "released": render_markdown(
-            result.render_result(shown_result, formats, keys_in_form, numbered=True), limit=None
+            result.render_result(shown_result, formats, keys_in_form, layout=Layout.PAGE), limit=None
         ),
         "recalculated": is_pending and shown_result.is_correctable and '"readOnly"' in shown_result.types,
         "is_current": True,
     }
+
+
+def _has_concealed_text(shown_result: ShownResult, form: display.Form) -> bool:
+    """Return whether a text is shown beside its input because the input does not show all of it."""
+    if shown_result.markdown or shown_result.is_outdated:
+        return False
+    names = (to_field_name(key) for key in shown_result.edited if key not in shown_result.in_form)
+    return any(isinstance(text := form[name].value, str) and Prose(text).has_hidden_chars for name in names)
+
+
+def _build_comparison(shown_result: ShownResult | None, formats: Formats) -> dict[str, Any]:
+    comparison = result.read_comparison(shown_result)
+    if comparison is None:
+        return {}
+    changes = [format_difference(difference, formats) for difference in comparison.differences]
+    return {"comparison": {"changes": changes, "omission": comparison.describe_omission()}}
+
+
+def _read_compared_result(request: StoredRequest, snapshot: entries.Snapshot) -> ShownResult | None:
+    if not any(file.name == BEFORE_FILE_NAME for file in snapshot.attachments):
+        return None
+    return parse_recorded_result(read_outcomes([request]).get(request.record.ti_id))
 
 
 def _build_snapshot_content(request: StoredRequest, formats: Formats) -> dict[str, Any]:
@@ -125,10 +155,12 @@ def _build_snapshot_content(request: StoredRequest, formats: Formats) -> dict[st
     snapshot = snapshots.load_full_snapshot(request.record, snapshot)
     if snapshot.types is None or snapshot.truncated:
         return {}
-    submitted = render_markdown(snapshots.render_values_as_markdown(snapshot, formats))
+    submitted = render_markdown(snapshots.render_values_as_markdown(snapshot, formats), limit=None)
     return {
         "body": render_markdown(snapshots.get_description(snapshot)),
         "submitted": submitted,
+        "has_lone_text": snapshots.get_lone_text(snapshot) is not None,
+        **_build_comparison(_read_compared_result(request, snapshot), formats),
         "is_current": True,
     }
 

@@ -21,7 +21,9 @@ from airflow_handoff.hitl.fields.base import Choice, dump_sorted_json
 from airflow_handoff.hitl.fields.containers import ListType, Record
 from airflow_handoff.hitl.fields.rendering import fits_control
 from airflow_handoff.hitl.presentation.markdown import MAX_UNSCROLLED_ROWS
+from airflow_handoff.hitl.presentation.prose import describe_whitespace
 from airflow_handoff.hitl.presentation.text import reveal_invisible, truncate_at_word
+from airflow_handoff.hitl.presentation.text_changes import MAX_SHORT_CHARS
 from airflow_handoff.hitl.question import COMMENT, MAX_INPUT_BYTES, FormField
 from airflow_handoff.hitl.values import find_input_errors
 
@@ -102,6 +104,19 @@ class Control:
         if visible_text == value:
             return ""
         return _ORDINARY_TEXT.sub(r"\1…\2", visible_text)
+
+    @property
+    def whitespace_note(self) -> str:
+        """Names the whitespace that the input keeps without showing it, such as CRLF."""
+        values = self.current if self.widget == "lines" and self.current else [self.current]
+        if self.is_password or self.widget == "choice":
+            return ""
+        return describe_whitespace(value for value in values if isinstance(value, str))
+
+    @property
+    def needs_full_width(self) -> bool:
+        """Whether the text is too long for a column of the form."""
+        return self.widget == "text" and len(self.texts[-1]) > MAX_SHORT_CHARS
 
     @property
     def has_picker(self) -> bool:
@@ -451,6 +466,18 @@ class TableControl(Control):
         return [row.parse_value() for row in self.remaining_rows]
 
 
+class TextListControl(TableControl):
+    """A list of texts that wrap, so that one line for each would not show where an item ends."""
+
+    def load_form_data(self, form_data: QueryParams) -> None:
+        """Also accept one item per line, which the pages and the drafts of earlier releases have."""
+        if self.id not in form_data:
+            super().load_form_data(form_data)
+            return
+        lines = normalize_newlines(form_data[self.id]).split("\n")
+        self.fill([line.strip() for line in lines if line.strip()])
+
+
 def quote_texts(texts: Sequence[str]) -> str:
     """Format the content of a control for a message."""
     text = ", ".join(texts)
@@ -497,12 +524,18 @@ def _choose_list_control(item_type: FieldType, values: Sequence[Any]) -> type[Co
             value is not None and str(value).splitlines() == [str(value).strip()] for value in values
         )
         is_scalar_list = are_single_lines and item_type.control in ("text", "number", "code")
+        if is_scalar_list and len(values) <= _MAX_OVERSIZED_ROWS and any(map(_is_long_text, values)):
+            return TextListControl
     if is_scalar_list:
         return ScalarListControl
     fits_in_answer = (
         len(values) <= MAX_ROWS and len(dump_sorted_json(values).encode(errors="replace")) <= MAX_INPUT_BYTES
     )
     return TableControl if fits_in_answer or len(values) <= _MAX_OVERSIZED_ROWS else Control
+
+
+def _is_long_text(value: object) -> bool:
+    return isinstance(value, str) and len(value) > MAX_SHORT_CHARS
 
 
 class Form:
@@ -520,7 +553,7 @@ class Form:
             control = create_control(
                 f"field-{index}", kind.format_label(name), kind, value, required=True, formats=formats
             )
-            if isinstance(control, GroupControl | TableControl) and control.id in (form_data or ()):
+            if type(control) in (GroupControl, TableControl) and control.id in (form_data or ()):
                 # A page from an earlier version edits this field as JSON.
                 control = Control(
                     control.id,

@@ -143,6 +143,7 @@ def describe_timeline(task_key: TaskKey, user: BaseUser) -> list[TimelineEvent]:
             action=entry.describe_action({name: name for _, name in entry.other_users}),
             comment=entry.comment,
             changes=list(map(str, entry.changes[:_MAX_LISTED_CHANGES])),
+            change_summaries=[change.format_summary() for change in entry.changes[:_MAX_LISTED_CHANGES]],
             change_count=len(entry.changes),
             notes=list(entry.notes),
         )

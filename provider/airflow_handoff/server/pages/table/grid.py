@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import functools
+import itertools
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from airflow_handoff.hitl.fields import FieldType, Formats
+from airflow_handoff.hitl.fields import FieldType, Formats, rendering
+from airflow_handoff.hitl.presentation.prose import describe_whitespace
+from airflow_handoff.hitl.tables.correction import select_compared_texts
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.drafts.table_draft import (
@@ -33,11 +36,15 @@ class GridCell(NamedTuple):
 
     :param text: Its value. It is empty if a control shows all of it.
     :param was: The values that it replaces: in ``before``, and as proposed.
+    :param compared: Instead of both, the old and the new text of each change to a long value.
+    :param note: Names the whitespace that *text* does not spell out.
     """
 
     text: str
     was: Sequence[str]
     control: Control | None
+    compared: Sequence[tuple[str, str]] = ()
+    note: str = ""
 
 
 class GridLine(NamedTuple):
@@ -269,20 +276,33 @@ class Grid:
             earlier_values = _drop_repeated_values(
                 review.columns[name], [*(version.get(name) for version in earlier_rows), value]
             )
-            if name not in edits:
-                earlier_values.pop()
-            earlier_texts = [
-                review.format_cell(name, earlier_value, self.formats) for earlier_value in earlier_values
-            ]
-            if control is not None and control.widget != "fixed":
-                yield GridCell("", earlier_texts, control)
+            if name in edits:
+                value = review.get_patched_row(key, self.patch).get(name)
             else:
-                displayed_value = value
-                if name in edits:
-                    displayed_value = review.get_patched_row(key, self.patch).get(name)
-                yield GridCell(
-                    review.format_cell(name, displayed_value, self.formats), earlier_texts, control
-                )
+                earlier_values.pop()
+            yield self._build_cell(name, value, earlier_values, control)
+
+    def _build_cell(
+        self, column: str, value: Any, earlier_values: Sequence[Any], control: Control | None
+    ) -> GridCell:
+        review = self.review
+        kind = review.columns[column]
+        changes = itertools.pairwise([*earlier_values, value])
+        compared = [
+            texts for old, new in changes if old != new and (texts := select_compared_texts(kind, old, new))
+        ]
+        if compared and len(compared) == len(earlier_values):
+            return GridCell(text="", was=(), control=control, compared=compared)
+        earlier_texts = [review.format_cell(column, earlier, self.formats) for earlier in earlier_values]
+        if control is not None and control.widget != "fixed":
+            return GridCell("", earlier_texts, control)
+        is_prose = (
+            isinstance(value, str) and column not in review.table.key_columns and kind.control != "choice"
+        )
+        if earlier_texts or not is_prose:
+            return GridCell(review.format_cell(column, value, self.formats), earlier_texts, control)
+        text = rendering.format_cell(kind, value, self.formats, rendering.Layout.PAGE)
+        return GridCell(text, was=(), control=control, note=describe_whitespace([value]))
 
     def _register_control(self, key: str, column: str, value: Any, name: str) -> Control:
         control = create_cell_control(self.review, key, column, value, self.formats, name)

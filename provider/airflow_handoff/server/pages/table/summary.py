@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 from typing import Any
 
 from airflow_handoff.hitl.fields import display
@@ -18,9 +19,7 @@ def build_summary(user_input: FormInput, user: Respondent) -> dict[str, Any]:
     """Return the content of the summary."""
     state = user_input.request.state
     form = user_input.form
-    fields = display.format_changes(
-        form.fields, display.get_default_values(form.fields), user_input.values, form.formats
-    )
+    fields = _describe_field_changes(user_input)
     table = _build_table_summary(user_input, user_input.table) if user_input.table else {}
     is_changed = bool(fields or table.get("groups") or user_input.draft_result.errors or form.list_errors())
     is_final = FINAL_KEY in user_input.form_data
@@ -43,6 +42,21 @@ def build_summary(user_input: FormInput, user: Respondent) -> dict[str, Any]:
         "cancels": cancelled_approvers,
         "hidden": [*form.to_form_fields(), *selection.list_selection_fields(user_input.form_data)],
     }
+
+
+def _describe_field_changes(user_input: FormInput) -> list[display.Change]:
+    """Describe the user's own corrections. A long text is masked before it is compared."""
+    form = user_input.form
+    changes = []
+    for name, value in display.get_default_values(form.fields).items():
+        describe = functools.partial(
+            display.format_changes, form.fields, {name: value}, user_input.values, form.formats
+        )
+        field_changes = describe()
+        if any(change.texts for change in field_changes):
+            field_changes = describe(user_input.request.build_masker())
+        changes += field_changes
+    return changes
 
 
 def _build_table_summary(user_input: FormInput, table: TableIndex) -> dict[str, Any]:

@@ -17,9 +17,10 @@ from airflow_handoff.hitl.delivery import callback
 from airflow_handoff.hitl.export import AuditTable
 from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.fields.containers import ListType, Record
+from airflow_handoff.hitl.fields.rendering import Layout, render_value
 from airflow_handoff.hitl.fields.schema import resolve_schema_type
 from airflow_handoff.hitl.files import File
-from airflow_handoff.hitl.presentation.result import mask_body, split_into_fields
+from airflow_handoff.hitl.presentation.result import find_lone_text, mask_body, split_into_fields
 from airflow_handoff.hitl.question import COMMENT, FormField, Question, to_field_name
 from airflow_handoff.hitl.state import ShownResult, ShownTable
 from airflow_handoff.hitl.tables import search_text
@@ -318,14 +319,22 @@ def get_description(snapshot: Snapshot) -> str:
 
 
 def render_values_as_markdown(snapshot: Snapshot, formats: Formats) -> str:
-    """Format a snapshot's values. Truncated values are JSON text."""
+    """Format a snapshot's values for a page. Truncated values are JSON text."""
     values = snapshot.values or {}
     types = snapshot.types or {}
     if not isinstance(values, Mapping):
         values = {"beginning_of_the_values": values}
-    return display.format_as_markdown(
-        {name: FormField(name, schema) for name, schema in types.items()}, values, formats
-    )
+    if (text := get_lone_text(snapshot)) is not None:
+        return render_value(text, formats, layout=Layout.PAGE)
+    form = {name: FormField(name, schema) for name, schema in types.items()}
+    return display.format_as_markdown(form, values, formats, layout=Layout.PAGE)
+
+
+def get_lone_text(snapshot: Snapshot) -> str | None:
+    """Return the result if it is a text, and the snapshot has no other values."""
+    if not snapshot.has_result or snapshot.table or not isinstance(snapshot.values, Mapping):
+        return None
+    return find_lone_text(snapshot.values, snapshot.types or {})
 
 
 def _strip_callback_data(record: RequestRecord, question: Question) -> str:
