@@ -142,8 +142,10 @@ class Description:
         if self.state is None:
             return ""
         has_objection = bool(self.turned_away or self.circumstances.earlier.objections)
+        decision = self.circumstances.earlier.decision
+        before_clear = decision.find_timeout_obstacle(self.state) if decision else None
         return deadlines.describe_timeout(
-            self.state, self.circumstances.deadline, has_objection=has_objection
+            self.state, self.circumstances.deadline, has_objection=has_objection, before_clear=before_clear
         )
 
     def describe_earlier_decision(self, format_name: NameFormatter = str, zone: tzinfo = timezone.utc) -> str:

@@ -50,6 +50,8 @@ def _build_decision(
     opposed = _list_opposed_digests(answers) if is_rejected or decision.is_corrected else set()
     if is_rejected:
         opposed.add(entry.details.digest)
+    elif ending.timedout:  # It has approved the last version, perhaps over too few rejections.
+        opposed.discard(entry.details.digest)
     return decision._replace(
         is_call=is_call,
         digests=frozenset(filter(None, digests)),
