@@ -217,11 +217,11 @@ def test_invoice_example(human: Human, tmp_path: Path) -> None:
 def test_automatic_approval_example(human, tmp_path):
     """Only the large amount is asked about, and the small one is released."""
     (path := tmp_path / "refunds.py").write_text(dags_of("hitl/auto-approval.md")[0])
-    human.will("review", "Reject", map_index=1)
+    human.will("settle.review", "Reject", map_index=1)
     done = human.run(path)
-    outcomes = [done.xcom("review", key="handoff", map_index=index)["outcome"] for index in (0, 1)]
+    outcomes = [done.xcom("settle.review", key="handoff", map_index=index)["outcome"] for index in (0, 1)]
     assert outcomes == ["approved_by_rule", "rejected"]
-    assert done.xcom("pay", map_index=0) == "80 EUR to Mira Holm"
+    assert done.xcom("settle.pay", map_index=0) == "80 EUR to Mira Holm"
 
 
 def test_llm_review_example(human: Human, tmp_path: Path) -> None:

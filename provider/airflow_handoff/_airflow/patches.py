@@ -157,9 +157,11 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         Patch(
             "stale-tabs",
             ("server.services.answers.shown_question",),
-            "Appends invisible spaces to `map_index` in that response.",
+            "Turns `map_index` into a string with invisible spaces in that response, which "
+            "only browsers get.",
             "Prevents a stale browser tab from answering a newer request, or approving a value that was "
             "corrected since. Airflow 3.4 also sends `request_created_at`, but that changes with every vote.",
+            setting="guard_airflow_api",
             requires=(
                 f"{_MODELS_PACKAGE}.task_instances:TaskInstanceResponse(id, map_index, rendered_map_index)",
             ),
