@@ -6,6 +6,7 @@ is resolved into :class:`Rules`, which are stored with the request.
 
 from __future__ import annotations
 
+import functools
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
@@ -15,6 +16,7 @@ from pydantic import BaseModel, ConfigDict
 
 from airflow_handoff._text import format_count_with_noun
 from airflow_handoff.hitl.business_hours import BusinessHours
+from airflow_handoff.hitl.matching import assign_place
 from airflow_handoff.hitl.policy_fields import (
     APPROVAL_ONLY,
     BRANCH,
@@ -273,17 +275,10 @@ def fill_slots(
     slots = [group for group in groups for _ in range(group.required)]
     user_by_slot: dict[int, Respondent] = {}
 
-    def assign_slot(user: Respondent, tried_slots: set[int]) -> bool:
-        for slot, group in enumerate(slots):
-            if slot in tried_slots or not user.is_one_of(group.people):
-                continue
-            tried_slots.add(slot)
-            # Try to move the slot's current user to another slot.
-            if slot not in user_by_slot or assign_slot(user_by_slot[slot], tried_slots):
-                user_by_slot[slot] = user
-                return True
-        return False
+    @functools.cache
+    def list_slots(user: Respondent) -> list[int]:
+        return [slot for slot, group in enumerate(slots) if user.is_one_of(group.people)]
 
     for user in users:
-        assign_slot(user, set())
+        assign_place(user, list_slots, user_by_slot)
     return [(group, user_by_slot.get(slot)) for slot, group in enumerate(slots)]

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from airflow_handoff.hitl.matching import assign_place
 from airflow_handoff.hitl.policy import Rules, unfilled
 from airflow_handoff.hitl.question import Respondent, Vote
 
@@ -62,16 +63,6 @@ def _match_stand_ins(rules: Rules, votes: Sequence[Vote]) -> dict[int, Responden
     def list_slots(user: Respondent) -> list[int]:
         return [slot for slot, group in enumerate(slots) if user.is_one_of(group.people)]
 
-    def assign_place(node: _Node, tried_places: set[_Node]) -> bool:
-        for place in places_by_node[node]:
-            if place in tried_places:
-                continue
-            tried_places.add(place)
-            if place not in holder_by_place or assign_place(holder_by_place[place], tried_places):
-                holder_by_place[place] = node
-                return True
-        return False
-
     for index, vote in enumerate(votes):
         if not vote.approved:
             continue
@@ -80,7 +71,7 @@ def _match_stand_ins(rules: Rules, votes: Sequence[Vote]) -> dict[int, Responden
             places_by_node[delegator] = [delegator, *list_slots(delegator)]
             holder_by_place.setdefault(delegator, delegator)
         places_by_node[index] = [*list_slots(vote.counts_for), *delegators]
-        assign_place(index, set())
+        assign_place(index, places_by_node.__getitem__, holder_by_place)
     return {
         holder: place
         for place, holder in holder_by_place.items()
