@@ -182,7 +182,7 @@ def turns(case: Mapping[str, Any], state: RequestState) -> Iterator[Turn]:
             )
             decided = replace(decided, question=asked)
         becomes = verdict.apply_decision(state, decided, now)
-        found = compute_progress(becomes)
+        found = compute_progress(becomes, secret_fields=())
         if "progress" in step.expected:
             assert found is not None
             assert found.sentence == step.expected["progress"]

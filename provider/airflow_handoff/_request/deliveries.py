@@ -7,7 +7,12 @@ from datetime import datetime
 
 from airflow_handoff._request.notifier_keys import match_keys
 from airflow_handoff.hitl.approvers import map_voters_to_delegators
-from airflow_handoff.hitl.delivery.failures import SUBSCRIBERS, is_about_current_question, schedule_retry
+from airflow_handoff.hitl.delivery.failures import (
+    SUBSCRIBERS,
+    UNNAMED,
+    is_about_current_question,
+    schedule_retry,
+)
 from airflow_handoff.hitl.state import FailedDelivery, RequestState, Undelivered
 from airflow_handoff.notifications._recipients import list_concerned_users, select_recipients
 from airflow_handoff.notifications._report import UNFINISHED, DeliveryReport, Recipient
@@ -51,7 +56,7 @@ def complete_report(
     for key, failure in report.retried.items():
         report.expect_delivery(key, Recipient(failure.name, failure.is_approver))
     if not report.retried:
-        report.expect_delivery(SUBSCRIBERS, Recipient(name="", is_approver=False))
+        report.expect_delivery(SUBSCRIBERS, Recipient(UNNAMED, is_approver=False))
         for user in select_recipients(state, event, report, now):
             report.expect_delivery(user.id, Recipient(user.name, is_approver=True))
     if isinstance(error, NotSent) and error.permanent:

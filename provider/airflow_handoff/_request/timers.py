@@ -7,7 +7,7 @@ from typing import Any
 
 from airflow.sdk.timezone import utcnow
 
-from airflow_handoff._request import telemetry
+from airflow_handoff._request import suspend, telemetry
 from airflow_handoff._request.notify import Notifications
 from airflow_handoff.hitl.approvers import list_users_at_level
 from airflow_handoff.hitl.policy import Rules
@@ -67,7 +67,7 @@ def escalate_request(notifications: Notifications, state: RequestState, decision
 
 def _build_progress_facts(state: RequestState, now: datetime) -> dict[str, Any]:
     """Return the request's progress for notifiers."""
-    vote_progress = compute_progress(state, now)
+    vote_progress = compute_progress(state, now, secret_fields=suspend.list_secret_fields(state))
     awaited_users = map_awaited_users(state, now)
     pending_users = vote_progress.waiting_for if vote_progress else ()
     return {

@@ -49,7 +49,7 @@ class VoteProgress(BaseModel):
 
 
 def compute_progress(
-    state: RequestState, now: datetime | None = None, *, secret_fields: Collection[str] = ()
+    state: RequestState, now: datetime | None = None, *, secret_fields: Collection[str]
 ) -> VoteProgress | None:
     """Return the voting progress, or ``None`` unless the request is an approval with a policy.
 
@@ -83,7 +83,7 @@ def compute_progress(
 
 
 def describe_cast_votes(
-    state: RequestState, secret_fields: Collection[str] = (), *, with_changes: bool = True
+    state: RequestState, secret_fields: Collection[str], *, with_changes: bool = True
 ) -> str:
     """List the votes with their corrections: ``ada approved, bob rejected``.
 
@@ -97,7 +97,7 @@ def describe_cast_votes(
     )
 
 
-def describe_tally(state: RequestState, secret_fields: Collection[str] = ()) -> str:
+def describe_tally(state: RequestState, secret_fields: Collection[str]) -> str:
     """Describe the votes so far: ``1 of 2: ada approved.``"""
     summary = describe_cast_votes(state, secret_fields) or "no votes yet"
     rules = state.policy or Rules()

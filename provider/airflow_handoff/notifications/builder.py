@@ -321,6 +321,11 @@ def build_notifications(
             )
             continue
         address = _find_address(recipient, email, destinations, address_of) or emails.get(recipient.id)
+        # A notifier that posts only to shared channels needs no personal addresses.
+        if not address and builder.is_open and (destinations or account_emails or not shared):
+            log.warning(
+                "Not notifying %s because this notifier has no address for that user.", recipient.name
+            )
         # Avoid a duplicate if the requester is also an assignee under another name.
         is_duplicate = not builder.is_open and any(other.address == address for other in notifications)
         if address and not is_duplicate:

@@ -184,7 +184,10 @@ def describe_event(
         lines = [*_truncate_changes(changes), *_quote_change_request(state)]
         if has_lost_approval:
             lines.append("Your approval no longer counts, because it was given before this change.")
-        return "Changed", (*lines, *_describe_progress(description, format_name, with_changes=False))
+        return "Changed", (
+            *lines,
+            *_describe_progress(description, format_name, secret_fields, with_changes=False),
+        )
     return "", progress_lines
 
 
@@ -206,7 +209,7 @@ def _has_lost_approval(state: RequestState, user: Respondent) -> bool:
 def _describe_progress(
     description: Description,
     format_name: NameFormatter,
-    secret_fields: Collection[str] = (),
+    secret_fields: Collection[str],
     *,
     with_changes: bool = True,
 ) -> tuple[str, ...]:

@@ -7,6 +7,7 @@ import pytest
 
 pytest.importorskip("airflow.sdk", reason="needs Airflow")
 
+from airflow.sdk import Param
 from dev.harness import TIMEOUT, WHEN
 from tests.unit.notifications.outages import MINUTE, Courier, Service, simulate_request
 
@@ -229,3 +230,29 @@ def test_other_timeouts_apply_although_the_question_was_not_delivered(approval, 
         approval.approve("ada")
     approval.wait_until(FOREVER)
     assert approval.outcome.state == "success"
+
+
+def test_an_assignee_without_an_address_is_logged(approval, monkeypatch):
+    warnings = []
+    monkeypatch.setattr(
+        "airflow_handoff.notifications.builder.log.warning",
+        lambda text, *values: warnings.append(text % values),
+    )
+    monkeypatch.setattr(Courier, "address_of", lambda self, person: None)
+    notifiers = [Courier(Service(), addresses={"ada": "ada"}), Courier(Service(), shared="list")]
+    approval.start(notifiers=notifiers, assigned_users=["ada", "bob"], required_approvals=2)
+    assert warnings == ["Not notifying bob because this notifier has no address for that user."]
+
+
+def test_the_progress_for_a_custom_notifier_has_no_numeric_secret(approval):
+    sentences = []
+    approval.start(
+        notifiers=lambda context: sentences.append(context.get("handoff", {}).get("progress")),
+        params={"secret_pin": Param(1234, type="integer")},
+        assigned_users=["ada", "bob"],
+        required_approvals=2,
+        remind_after=60 * MINUTE,
+    )
+    approval.approve("ada", secret_pin=5678)
+    approval.wait_until(FOREVER)
+    assert "ada approved with secret_pin corrected." in sentences[-1]

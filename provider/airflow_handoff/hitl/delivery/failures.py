@@ -12,6 +12,8 @@ from airflow_handoff.hitl.state import FailedDelivery, RequestState, Undelivered
 RETRY_DELAYS = tuple(timedelta(minutes=minutes) for minutes in (1, 5, 30, 120, 480))
 #: The recipient that stands for all who get every event of a notifier, such as its shared addresses.
 SUBSCRIBERS = ""
+#: The name of a recipient that the request page does not mention.
+UNNAMED = ""
 _MAX_NAMES = 3
 
 
@@ -77,7 +79,9 @@ def get_notifier_name(key: str) -> str:
 def _describe_failures(failures: Sequence[FailedDelivery]) -> tuple[str, ...]:
     reasons = []
     for cause in dict.fromkeys(failure.cause for failure in failures):
-        names = {item.recipient: item.name for item in failures if item.cause == cause and item.name}
+        names = {
+            item.recipient: item.name for item in failures if item.cause == cause and item.name != UNNAMED
+        }
         if len(names) > _MAX_NAMES:
             reasons.append(f"{len(names):,} recipients ({cause})")
         elif names:

@@ -65,11 +65,11 @@ def _describe_progress(request: StoredRequest, decision: Decision | None) -> str
     if request.state is None or not isinstance(decision, Counted) or isinstance(decision, Revised):
         return None
     state = apply_decision(request.state, decision, datetime.now(timezone.utc))
-    vote_progress = compute_progress(state)
+    vote_progress = compute_progress(state, secret_fields=())  # A voter has seen the real form values.
     if vote_progress is None:
         return None
     if isinstance(decision, Rejected):
-        return f"{describe_tally(state)} It is rejected."
+        return f"{describe_tally(state, secret_fields=())} It is rejected."
     return vote_progress.sentence
 
 

@@ -401,7 +401,7 @@ def _build_facts(state: RequestState, access: Access, lookups: _Lookups) -> Hand
     """Build the ``handoff`` field of a request."""
     now = datetime.now(timezone.utc)
     assignees = list_assignees_and_delegates(state, now)
-    vote_progress = compute_progress(state, now)
+    vote_progress = compute_progress(state, now, secret_fields=())  # The API serves the real form values.
     suspended_at = access.request.record.updated_at
     unknown_assignees = lookups.find_unknown_users(assignees)
     answerable_at = None
