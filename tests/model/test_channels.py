@@ -27,3 +27,14 @@ def test_every_channel_follows_a_generated_history(airflow, cli, seed):
     random = Random(seed)
     history = play_history(airflow, cli, Plan.choose(random), random, step_count=6)
     assert not history.disagreements, history.describe_failure()
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("action", ["correct", "reject"])
+def test_every_channel_follows_silence_after_a_clear(airflow, cli, action):
+    history = History(airflow, cli, Plan("anyone", has_table=True, on_timeout="auto_approve"))
+    history.take_step(action, "ada")
+    history.take_step("clear")
+    history.take_step("time_out")
+    assert history.story.outcome == "timed out"
+    assert not history.disagreements, history.describe_failure()

@@ -188,6 +188,8 @@ def choose_step(story, random):
     if story.plan.shape == "ask":
         return random.choice(steps)
     steps.append(random.choice([("withdraw",), ("time_out",)]))
+    if story.earlier_decision and story.plan.on_timeout == "auto_approve":
+        steps += [("time_out",)] * 6
     if not story.is_delegated:
         steps += [("delegate",)] * 2
     if story.plan.escalates and not story.is_escalated:

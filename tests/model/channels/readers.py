@@ -223,7 +223,11 @@ def _check_earlier_decision(text, kind, story):
     expected = (decision.deciders, decision.is_corrected, decision.has_other_subject)
     if details != ((set(), False, False) if kind == "message" else expected):
         yield f"the details of {decision} are wrong in {sentence!r}"
-    if bool(re.search(r"pay\S* had already succeeded", text)) != (story.was_paid and kind == "page"):
+    phrase, is_expected = "pay had already succeeded", story.was_paid and kind == "page"
+    if story.plan.shape == "mapped":  # Its outputs are chained, so no payment belongs to a rejected item.
+        phrase = "pay ran for at least one item"
+        is_expected &= decision.outcome == "approved"
+    if (phrase in text) != is_expected:
         yield "whether pay had succeeded is wrong"
 
 
@@ -231,8 +235,10 @@ def _check_lost_objections(text, story):
     objectors = {user for user, _ in story.lost_objections}
     if (named := _list_actors(" ".join(_UNCOUNTED.findall(text)))) != objectors:
         yield f"the answers of {sorted(objectors)} were not counted, but it names {sorted(named)}"
-    if (objectors or story.turned_away) and "approved automatically" in text:
+    if story.stops_automatic_approval and "approved automatically" in text:
         yield "it promises an approval, but the timeout would fail"
+    if not story.stops_automatic_approval and "the task fails, because" in text:
+        yield "it says that an answer stops the timeout, but none does"
 
 
 def _check_checklist(status, story, *, names_voters):

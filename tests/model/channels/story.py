@@ -54,6 +54,8 @@ class Decision:
     outcome: str
     deciders: set[str]
     is_corrected: bool
+    #: The versions that were rejected or corrected. Each correction lowers the total.
+    opposed_totals: set[str]
     has_other_subject: bool = False
 
 
@@ -66,6 +68,7 @@ class Story:
     #: Each assignee's vote: who has cast it, and whether it approves.
     votes: dict[str, tuple[str, bool]] = field(default_factory=dict)
     amounts: dict[str, Decimal] = field(default_factory=AMOUNTS.copy)
+    corrected_totals: set[str] = field(default_factory=set)
     turned_away: set[str] = field(default_factory=set)
     is_delegated: bool = False
     is_escalated: bool = False
@@ -140,6 +143,7 @@ class Story:
     def vote(self, user: str, *, approves: bool, correction: dict[str, Decimal] | None = None) -> None:
         """Count a vote. A correction cancels all others."""
         if correction:
+            self.corrected_totals.add(self.total)
             self.amounts |= correction
             self.votes = {}
         self.votes[DELEGATOR if user == DELEGATE else user] = (user, approves)
@@ -156,11 +160,18 @@ class Story:
         elif all(filled == required for filled, required in self.count_approvals().values()):
             self.outcome = "approved"
 
+    @property
+    def stops_automatic_approval(self) -> bool:
+        """Whether an answer was not counted, or the decision before a clear was against the same content."""
+        decision = self.earlier_decision
+        is_opposed = decision and not decision.has_other_subject and self.total in decision.opposed_totals
+        return bool(self.turned_away or self.lost_objections or is_opposed)
+
     def time_out(self) -> None:
-        """Apply the timeout, which never approves over an answer that was not counted."""
+        """Apply the timeout."""
         self.has_timed_out = True
         self.outcome = _OUTCOME_BY_TIMEOUT_ACTION[self.plan.on_timeout]
-        if self.outcome == "approved" and (self.turned_away or self.lost_objections):
+        if self.outcome == "approved" and self.stops_automatic_approval:
             self.outcome = "timed out"
 
     def retry(self) -> None:
@@ -173,6 +184,7 @@ class Story:
         self.expects_cancellation = self.plan.shape != "ask"
         self.votes, self.amounts, self.outcome = {}, AMOUNTS.copy(), None
         self.is_escalated = self.has_escalated_vote = False
+        self.corrected_totals = set()
         self.lost_objections = set(self.objections)
         if self.earlier_decision:
             self.earlier_decision = replace(self.earlier_decision, has_other_subject=True)
@@ -192,8 +204,9 @@ class Story:
         story.was_paid = self.was_paid
         if self.outcome in ("approved", "rejected"):
             is_approved = self.outcome == "approved"
+            opposed_totals = self.corrected_totals if is_approved else {*self.corrected_totals, self.total}
             story.earlier_decision = Decision(
-                self.outcome, self.deciders, is_approved and self.amounts != AMOUNTS
+                self.outcome, self.deciders, is_approved and self.amounts != AMOUNTS, opposed_totals
             )
             story.was_paid |= is_approved or self.plan.shape == "ask"
         return story
