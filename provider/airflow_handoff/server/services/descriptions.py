@@ -20,7 +20,12 @@ from airflow_handoff.hitl.question import APPROVE, Question, Respondent, Vote
 from airflow_handoff.hitl.seating import seat_votes
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.verdict import Approved, Counted, Rejected
-from airflow_handoff.server.services.audit.requests import RecordedRequest, TaskRequests, read_task_requests
+from airflow_handoff.server.services.audit.requests import (
+    RecordedRequest,
+    TaskRequests,
+    convert_voters,
+    read_task_requests,
+)
 from airflow_handoff.server.services.final_corrections import (
     list_final_corrections,
     parse_recorded_result,
@@ -195,11 +200,7 @@ def _list_recorded_replies(outcome: Outcome) -> tuple[Reply, ...]:
         voters = _VOTERS.validate_python(outcome.get("voters") or ())
     except ValidationError:
         return ()
-    return tuple(
-        Reply(voter.name, tuple(voter.options), voter.at, voter.stands_in_for)
-        for voter in voters
-        if voter.options
-    )
+    return convert_voters(voters, delegators={})
 
 
 def _convert_outcome(outcome: Outcome, replies: tuple[Reply, ...], row_options: Sequence[str] = ()) -> Ending:

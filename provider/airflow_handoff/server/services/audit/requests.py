@@ -8,7 +8,7 @@ request, which therefore stays one after its run is deleted.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -20,6 +20,7 @@ from airflow_handoff._schema.entries import (
     Requested,
     Requester,
     Snapshot,
+    Voter,
     Withdrawn,
 )
 from airflow_handoff._store import attempts, audit_log, history, records
@@ -107,13 +108,7 @@ class RecordedRequest:
             if answer.respondent:
                 delegators[answer.respondent.name] = answer.on_behalf_of.name if answer.on_behalf_of else None
         voters = outcome.voters or ()
-        replies = tuple(
-            Reply(
-                voter.name, tuple(voter.options), voter.at, voter.stands_in_for or delegators.get(voter.name)
-            )
-            for voter in voters
-            if voter.options
-        )
+        replies = convert_voters(voters, delegators)
         defaults = tuple(outcome.chosen_options or ()) if outcome.timedout else ()
         by = next((voter.name for voter in voters if not voter.options), "")  # A withdrawal
         return Ending(str(outcome.outcome), replies, defaults, timedout=bool(outcome.timedout), by=by)
@@ -127,6 +122,18 @@ class TaskRequests(NamedTuple):
 
     current: RecordedRequest
     cleared: Sequence[RecordedRequest] = ()
+
+
+def convert_voters(voters: Iterable[Voter], delegators: Mapping[str, str | None]) -> tuple[Reply, ...]:
+    """Return the answers among the voters of an outcome.
+
+    :param delegators: The user for whom each voter has answered, as far as that is known.
+    """
+    return tuple(
+        Reply(voter.name, tuple(voter.options), voter.at, voter.stands_in_for or delegators.get(voter.name))
+        for voter in voters
+        if voter.options
+    )
 
 
 def get_attempt_id(entry: AnyLogEntry) -> str:
