@@ -29,6 +29,7 @@ from airflow_handoff.server.pages.request.stages import describe_earlier_stages
 from airflow_handoff.server.services.users.respondents import find_unauthorized_recipients
 
 PENDING, DECIDED, FILE = "Buy a zeppelin", "Sell the lighthouse", "The scanned offer"
+COMMENT = "The keeper has retired"
 RUN_ID = "read_access"
 
 ADMINS = {"admin"}
@@ -72,6 +73,7 @@ READS = [
     Read("/v1/service", "", "guard_airflow_api", LOGGED_IN),
     Read("/answer", RUN + "&task_id=purchase", PENDING, READERS),
     Read("/record", RUN + "&task_id=disposal", DECIDED, READERS),
+    Read("/record", RUN + "&task_id=disposal", COMMENT, AUDITORS),
     Read("/inbox", "", PENDING, APPROVERS),
     Read("/inbox", "view=all", PENDING, READERS),
     Read("/next", "", "task_id=purchase", APPROVERS),
@@ -92,7 +94,7 @@ def build_requests():
     def purchase():
         return Question(result="Pay", attachments={"offer.txt": FILE.encode()})
 
-    ApprovalOperator(task_id="disposal", subject=DECIDED) >> purchase()
+    ApprovalOperator(task_id="disposal", subject=DECIDED, comment=True) >> purchase()
 
 
 @pytest.fixture(scope="module")
@@ -106,7 +108,7 @@ def url_values(airflow):
     runs_path = run.path.removesuffix("/R")
     run.call("rita", "POST", runs_path, dag_run_id=RUN_ID, logical_date=None).raise_for_status()
     run.path = f"{runs_path}/{RUN_ID}"
-    run.answer("disposal", "Approve")
+    run.answer("disposal", "Approve", comment=COMMENT)
     for role in ("Approver", "Auditor"):
         add_user(airflow, f"local_{role.lower()}", role, dags=f"DAG:{run.dag_id}")
         add_user(airflow, f"foreign_{role.lower()}", role, dags=f"DAG:{other.dag_id}")

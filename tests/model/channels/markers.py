@@ -28,6 +28,7 @@ SHAPES = {
     "text": {},
 }
 USERS = ("ada", "bob", "cleo")
+_ROW_CHANGE = re.compile(r'<p class="row-line">.*?</p>', re.DOTALL)
 _INPUT = re.compile(r"<input[^>]*>|<textarea.*?</textarea>", re.DOTALL)
 
 
@@ -182,6 +183,8 @@ class MarkedRequest:
         if run.state("review") == "pending":
             yield "Inputs", "".join(_INPUT.findall(page))
             page = _INPUT.sub("", page)
+            yield "Inputs", "".join(_ROW_CHANGE.findall(page))
+            page = _ROW_CHANGE.sub("", page)
         yield "Other", page
         yield "Other", self._get("viewer", run.url).text
         yield "Other", self._get("admin", run.url.replace("/answer", "/record")).text

@@ -75,6 +75,12 @@ async def test_a_completed_run_gives_the_values_of_its_leaves(api, dag_id, monke
     assert (status["status"], status["outcome"]) == ("Completed", "rejected")
     assert status["result"] == {"post": {"posted": True}}
     assert status["result_omitted"] is None
+    with monkeypatch.context() as patch:
+        patch.setattr(
+            "airflow_handoff._airflow.apiserver.may_access",
+            lambda user, method, entity, dag: entity != "XCOM",
+        )
+        assert (await _status(api, dag_id))["result"] is None
     monkeypatch.setattr("airflow_handoff.server.services.lists.runs.MAX_RESULT_CHARS", 5)
     monkeypatch.setattr(
         "airflow_handoff._store.xcoms.read_run_xcoms", lambda *_, **more: _none_of("task_ids", more)
@@ -82,10 +88,6 @@ async def test_a_completed_run_gives_the_values_of_its_leaves(api, dag_id, monke
     status = await _status(api, dag_id)
     assert status["result"] is None
     assert "read the XComs of post" in status["result_omitted"]
-    monkeypatch.setattr(
-        "airflow_handoff._airflow.apiserver.may_access", lambda user, method, entity, dag: entity != "XCOM"
-    )
-    assert (await _status(api, dag_id))["result"] is None
 
 
 async def test_a_run_id_that_several_dags_share_is_409_and_lists_them(api, dag_id):
