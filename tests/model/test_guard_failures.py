@@ -40,6 +40,12 @@ def fail(*_):
     raise ConnectionError
 
 
+@pytest.fixture(autouse=True)
+def forget_unchecked_starts(monkeypatch):
+    """Keep the errors of these tests out of the health checks of others."""
+    monkeypatch.setattr("airflow_handoff.server.middleware.start_check.UNCHECKED_START_COUNTS", Counter())
+
+
 @pytest.fixture
 def move_model(monkeypatch):
     """Return a function that makes the plugin load again, with an Airflow that has moved a model."""
@@ -88,7 +94,6 @@ def test_error_in_the_check_stops_only_dags_with_approvals_also_after_a_restart(
     run = Payments(airflow, guarded)
     monkeypatch.setattr(starts, "read_effective_dag_version", fail)
     monkeypatch.setattr(known_dags, "KNOWN_DAGS", set())
-    monkeypatch.setattr("airflow_handoff.server.middleware.start_check.UNCHECKED_START_COUNTS", Counter())
     run.answer("ask", "Approve")
     assert (run.state("ask"), run.paid) == ("success", [])
     assert Payments(airflow, unguarded).paid == ["B"]
@@ -127,7 +132,7 @@ def test_fallback_reads_each_dag_version_once(airflow, monkeypatch):
 def test_error_in_reading_a_dag_stops_only_dags_with_approvals(airflow, monkeypatch):
     def change_run(run):
         xcoms = f"{run.path}/taskInstances/prepare/xcomEntries"
-        responses = [run.clear("pay"), run.mark("ask"), run.call("bob", "POST", xcoms, key="k", value=1)]
+        responses = [run.clear("pay"), run.mark("ask"), run.call("admin", "POST", xcoms, key="k", value=1)]
         responses.append(run.call("bob", "PATCH", run.path, state="success"))
         return [response.status_code for response in responses]
 
@@ -171,7 +176,7 @@ def test_one_setting_turns_off_the_guards_but_not_the_calls_of_workers(airflow, 
     run.answer("ask", "Approve")
     assert "approved by" in run.run_note()
     findings = airflow.call("admin", "GET", "/handoff/v1/health").json()["findings"]
-    assert sum(finding["check"] == "guard-off" for finding in findings) == 5
+    assert sum(finding["check"] == "guard-off" for finding in findings) == 6
 
 
 def test_users_are_authenticated_again_only_for_handoff_tasks(airflow, monkeypatch, configure):
