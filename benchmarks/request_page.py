@@ -14,10 +14,15 @@ from pathlib import Path
 import httpx
 from benchmarks.common import list_process_trees, read_cpu_seconds
 from dev.processes import Component, find_free_port, kill_components
-from dev.stack import NEWEST, Stack
+from dev.stack import NEWEST, ROOT, Stack
+from dev.texts import edit_words, write_report
 
 DAGS = Path(__file__).parent / "request_page_dags"
 LIMIT = 1.2
+#: Release 0.9.0 does not compare texts.
+TEXT_LIMIT = 2.0
+#: About 60 KB.
+REPORT_WORDS = 12_400
 ROUNDS = 7
 PAGES_PER_ROUND = 20
 
@@ -25,10 +30,16 @@ PAGES_PER_ROUND = 20
 def main(checkout: str) -> int:
     """Print the results, and return 1 if the limit is exceeded."""
     with (
-        Stack(NEWEST, DAGS, database="postgresql") as stack,
+        Stack(NEWEST, DAGS, database="postgresql", env={"PYTHONPATH": str(ROOT)}) as stack,
         start_baseline(stack, Path(checkout)) as baseline,
     ):
-        return 0 if compare_pages(stack, baseline) <= LIMIT else 1
+        plain_paths = open_plain_requests(stack)
+        text_paths = open_corrected_texts(stack)
+        for name in ("scheduler", "dag-processor"):
+            stack.stop(name)
+        plain_ratio = compare_pages(stack, baseline, plain_paths)
+        text_ratio = compare_pages(stack, baseline, text_paths)
+    return 0 if plain_ratio <= LIMIT and text_ratio <= TEXT_LIMIT else 1
 
 
 @contextlib.contextmanager
@@ -51,10 +62,8 @@ def start_baseline(stack: Stack, checkout: Path) -> Iterator[tuple[str, int]]:
         kill_components([server])
 
 
-def compare_pages(stack: Stack, baseline: tuple[str, int]) -> float:
-    """Print the CPU time of the first and the third request of each Dag, and return the highest ratio."""
-    servers = {"baseline": baseline, "current": (stack.url, stack.pids["api-server"])}
-    headers = {"authorization": stack.client().headers["authorization"]}
+def open_plain_requests(stack: Stack) -> dict[str, str]:
+    """Return the pages of the first and the third request of each Dag, by name."""
     paths = {}
     for dag_id in ("release", "large_release"):
         stack.trigger(dag_id, run_id="first")
@@ -67,8 +76,36 @@ def compare_pages(stack: Stack, baseline: tuple[str, int]) -> float:
             paths[f"{dag_id}/{task_id}"] = (
                 f"/handoff/answer?dag_id={dag_id}&run_id={run_id}&task_id={task_id}"
             )
-    for name in ("scheduler", "dag-processor"):
-        stack.stop(name)
+    return paths
+
+
+def open_corrected_texts(stack: Stack) -> dict[str, str]:
+    """Return the pages of a long text that one approver has corrected, by name."""
+    report = write_report(REPORT_WORDS, seed=1)
+    corrections = {
+        "50_edits": edit_words(report, 50, seed=1),
+        "2000_edits": edit_words(report, 2000, seed=1),
+        "rewritten": write_report(REPORT_WORDS, seed=2),
+    }
+    waiting = {"review": stack.suspended_state}
+    paths = {}
+    for run_id, text in corrections.items():
+        stack.trigger("long_text", {"words": REPORT_WORDS}, run_id)
+        stack.wait_tasks("long_text", run_id, waiting, timeout=300)
+        stack.answer(
+            "long_text", run_id, "review", "Approve", {"value": text}, user="alice"
+        ).raise_for_status()
+        stack.wait_tasks("long_text", run_id, waiting, timeout=300)
+        paths[f"{len(text) // 1000} KB/{run_id}"] = (
+            f"/handoff/answer?dag_id=long_text&run_id={run_id}&task_id=review"
+        )
+    return paths
+
+
+def compare_pages(stack: Stack, baseline: tuple[str, int], paths: Mapping[str, str]) -> float:
+    """Print the CPU time of each page, and return the highest ratio."""
+    servers = {"baseline": baseline, "current": (stack.url, stack.pids["api-server"])}
+    headers = {"authorization": stack.client().headers["authorization"]}
     ratios = []
     for name, path in paths.items():
         rounds = [

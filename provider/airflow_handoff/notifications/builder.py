@@ -390,7 +390,9 @@ class _NotificationBuilder:
         self._started_by = text.describe_run_trigger(name, getattr(run_type, "value", run_type))
         run_conf = getattr(self._dag_run, "conf", None) or {}
         run_conf = secrets.redact_in_task(to_jsonable_python(run_conf, fallback=str))
-        conf_text = rendering.render_value(run_conf, CANONICAL) if run_conf else ""
+        conf_text = (
+            rendering.render_value(run_conf, CANONICAL, layout=rendering.Layout.MESSAGE) if run_conf else ""
+        )
         self._conf = conf_text if len(conf_text) <= MAX_CONF_CHARS else ""
         self.is_open = self._event["event"] not in CLOSING_EVENTS
         self._get_body = functools.cache(self._render_body)

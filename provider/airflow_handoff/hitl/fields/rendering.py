@@ -164,6 +164,11 @@ def format_cell(value_type: FieldType, value: Any, formats: Formats, layout: Lay
     return _format_scalar(_Part("", value_type, value, layout), formats)
 
 
+def format_in_line(value_type: FieldType, value: Any, formats: Formats) -> str:
+    """Format a value for a line that only reminds the reader of it. Its paragraphs run together."""
+    return " ".join(filter(None, format_cell(value_type, value, formats, Layout.PAGE).split("\n")))
+
+
 def fits_control(value: object, value_type: FieldType = _ANY_TYPE) -> bool:
     """Return whether an input shows all of a JSON value."""
     return _fits_control(_Part("", value_type, value, Layout.PAGE))

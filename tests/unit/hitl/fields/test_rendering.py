@@ -19,9 +19,11 @@ EVIL = "<script>x</script> | *a* [b](https://example.org) `c`"
 READERS = {"html": lambda source: results.text_of(render_html(source)), "text": render_text}
 
 
-def source(value, formats=ENGLISH):
+def source(value, formats=ENGLISH, layout=rendering.Layout.MESSAGE):
     """Render a result."""
-    return render_result(build_shown_result(value, {}, is_private=False, markdown=False), formats)
+    return render_result(
+        build_shown_result(value, {}, is_private=False, markdown=False), formats, layout=layout
+    )
 
 
 def test_result_as_a_table():
@@ -61,9 +63,9 @@ def test_user_content_is_escaped():
 @given(results.values | results.invoices)
 @pytest.mark.slow
 def test_every_value_is_visible(value):
-    """No invisible character reaches the reader."""
+    """No invisible character reaches the reader. ``test_prose.py`` has the exceptions of other layouts."""
     for read in READERS.values():
-        seen = read(source(value))
+        seen = read(source(value, layout=rendering.Layout.EXACT))
         assert list(results.missing(value, seen)) == []
         assert not set(seen) & set("\r\u202e\u200b\xa0\x1b\x7f\u2028\ufe0f\u3164")
 

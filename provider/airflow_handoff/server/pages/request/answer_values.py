@@ -59,8 +59,11 @@ def describe_values(
         elif isinstance(value, list) and isinstance(value[0], dict):
             text = format_row_count(len(value), formats)
         else:
-            text = rendering.format_cell(kind, masked_values[name], formats)
-        description = FormValue(f"{label}: {text}", is_changed=value != default or label in corrected_labels)
+            text = rendering.format_in_line(kind, masked_values[name], formats)
+        is_lone_text = label == "Value" and kind.control == "text" and form.keys() <= {name, COMMENT}
+        if not is_lone_text:
+            text = f"{label}: {text}"
+        description = FormValue(text, is_changed=value != default or label in corrected_labels)
         if not description.is_changed:
             unchanged.append(description)
         elif default in _EMPTY_VALUES:

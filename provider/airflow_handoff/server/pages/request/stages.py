@@ -169,7 +169,7 @@ def describe_earlier_stages(record: RequestRecord, recipient: Respondent) -> lis
     names = DisplayNames(account)
     for stage in read_earlier_stages(StoredRequest(record, state=None), account, ENGLISH, now).shown:
         lines.append(f"{truncate_at_word(stage.subject, 200)} \N{EM DASH} {stage.status.text}")
-        if changes := [str(change) for entry in stage.entries for change in entry.changes]:
+        if changes := [change.format_summary() for entry in stage.entries for change in entry.changes]:
             listed_changes = changes[:_MAX_CHANGES] if _may_include_in_messages(stage.task_key) else []
             lines += [f"Changed: {truncate_at_word(change, 200)}" for change in listed_changes]
             if listed_changes != changes:

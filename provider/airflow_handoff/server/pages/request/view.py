@@ -540,7 +540,11 @@ def build_account_content(page: dict[str, Any], user: BaseUser) -> dict[str, Any
             "task": f"{task_path}/details{query}",
             "log": f"{task_path}{query}",
         },
-        "conf": render_markdown(rendering.render_value(plain_conf, CANONICAL)) if conf else "",
+        "conf": render_markdown(
+            rendering.render_value(plain_conf, CANONICAL, layout=rendering.Layout.MESSAGE)
+        )
+        if conf
+        else "",
         "may_withdraw": request.is_pending and withdrawal.may_withdraw(request, user),
         "reassignment_delay": reassignments.describe_delay(request),
         "reassignable": [*own_assignments, *other_assignments],

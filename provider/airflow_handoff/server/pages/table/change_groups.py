@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from airflow_handoff.hitl.fields import Formats
+from airflow_handoff.hitl.fields import Formats, rendering
 from airflow_handoff.hitl.fields.numbers import format_row_count
 from airflow_handoff.hitl.presentation.text import reveal_invisible, truncate_at_word
 from airflow_handoff.hitl.tables.correction import Action, Change, Correction
@@ -165,5 +165,7 @@ def _summarize_row(index: TableIndex, row: Row, formats: Formats) -> str:
     texts: list[str] = []
     for name in review.columns:
         if len(texts) < 2 and name not in omitted_columns and not values.is_empty(row.get(name)):
-            texts.append(truncate_at_word(review.format_cell(name, row[name], formats), 40))
+            texts.append(
+                truncate_at_word(rendering.format_in_line(review.columns[name], row[name], formats), 40)
+            )
     return " · ".join(texts)
