@@ -6,7 +6,7 @@ import json
 import re
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime, timedelta, timezone
-from os.path import commonprefix
+from itertools import takewhile
 from typing import Any
 
 import msgspec
@@ -56,7 +56,8 @@ def describe_change(sent: object, received: object, path: str) -> str | None:
     if not isinstance(sent, (dict, list)) and describe_mismatch(sent, received) is None:
         return None
     if isinstance(sent, str) and isinstance(received, str):
-        prefix_length = len(commonprefix([sent, received]))  # noqa: RUF071  # These are not paths.
+        equal_pairs = takewhile(lambda pair: pair[0] == pair[1], zip(sent, received, strict=False))
+        prefix_length = len(list(equal_pairs))
         sent_tail = sent[prefix_length:]
         received_tail = received[prefix_length:]
         location = f"{path}, after {prefix_length} characters"

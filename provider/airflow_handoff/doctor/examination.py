@@ -102,7 +102,7 @@ def check_requests() -> Iterator[DoctorFinding]:
         yield DoctorFinding("inbox-hidden", "warning", f"role {role}", message, advice)
     for record in abandoned_records:
         message = "none of the assignees can log in any longer"
-        advice = "reassign it: handoff hand-over REQUEST --from USER --to USER"
+        advice = "reassign it: handoff reassign REQUEST --from USER --to USER"
         yield DoctorFinding("nobody-left", "warning", _format_request_name(record), message, advice)
     for record in undelivered_records:
         message = "no notification could be delivered"

@@ -3,6 +3,9 @@
 These are drop-in replacements for ``airflow.providers.standard.operators.hitl``, with the same arguments and
 result keys. All additional arguments are optional.
 
+A task waits by raising ``TaskAwaitingInput`` on Airflow 3.3 and later, and by deferring to a trigger on 3.1
+and 3.2. That switch is in ``airflow_handoff.compat.suspension``.
+
 The classes must stay in this module, because serialized Dags store its name and the API server compares it.
 Every task of a Dag file imports this module, so the code that runs a request is imported where it is used.
 """
