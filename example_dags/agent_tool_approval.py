@@ -63,7 +63,11 @@ def review(name: str, refund: Refund) -> Refund | None:
     return refund
 
 
-@dag(schedule=None, tags=["handoff", "example"])
+@dag(
+    schedule=None,
+    description="Two reviewers approve each tool call of an agent.",
+    tags=["handoff", "example"],
+)
 def agent_tool_approval() -> None:
     @task.asking(assigned_users=["ada", "bob", "cleo"], strict=True)
     def support() -> str:

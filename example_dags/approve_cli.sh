@@ -1,5 +1,5 @@
 #!/bin/sh
-# Trigger and answer the example Dag expense_approval, using only curl.
+# Unpause, trigger and answer the example Dag expense_approval, using only curl.
 #
 #   AIRFLOW_URL=https://airflow.example.org TOKEN=... ./approve_cli.sh yes|no ["comment"]
 #
@@ -34,6 +34,8 @@ wait_for() {
   done
 }
 
+# A new Dag is paused, and its runs would never start.
+call /api/v2/dags/expense_approval -X PATCH -d '{"is_paused": false}' >/dev/null
 call /api/v2/dags/expense_approval/dagRuns -d "{\"dag_run_id\": \"$run\", \"logical_date\": null}" >/dev/null
 echo "started $run" >&2
 wait_for Interrupted Failed Completed

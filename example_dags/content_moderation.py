@@ -12,6 +12,7 @@ from airflow_handoff.operators.hitl import HITLBranchOperator
 
 @dag(
     schedule=None,
+    description="A moderator chooses a branch for each post.",
     tags=["handoff", "example"],
     params={
         "posts": Param(

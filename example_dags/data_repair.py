@@ -49,7 +49,7 @@ def plot(rows: Rows, height: int = 160) -> bytes:
     return b"\x89PNG\r\n\x1a\n" + b"".join(packed)
 
 
-@dag(schedule=None, tags=["handoff", "example"])
+@dag(schedule=None, description="Review repaired rows beside the current ones.", tags=["handoff", "example"])
 def data_repair() -> None:
     @task.approval(row_key="meter", edit=["kwh"], allow_exclude=True)
     def review() -> Question:

@@ -25,6 +25,7 @@ def log_the_prefilled_link(context: Context) -> None:
 
 @dag(
     schedule=None,
+    description="Correct a draft in a form, then approve it.",
     tags=["handoff", "example"],
     params={"question": Param("When will my parcel arrive?", type="string")},
 )

@@ -12,6 +12,7 @@ from airflow_handoff.operators.hitl import ApprovalOperator
 
 @dag(
     schedule=None,
+    description="A manager approves an expense claim.",
     tags=["handoff", "example"],
     params={
         "employee": Param("Mira Holm", type="string", description="The employee who submits the claim."),

@@ -29,6 +29,7 @@ ITEMS: list[dict[str, Any]] = [
 
 @dag(
     schedule=None,
+    description="Approve a table, then run a Node.js task.",
     tags=["handoff", "example"],
     params={
         "employee": Param("Mira Holm", type="string"),

@@ -17,7 +17,7 @@ class Expense(BaseModel):
     amount: float = Field(gt=0, le=5000, description="In euros.")
 
 
-@dag(schedule=None, tags=["handoff", "example"])
+@dag(schedule=None, description="One expense passes all five decorators.", tags=["handoff", "example"])
 def expenses_taskflow() -> None:
     @task.hitl_entry(form=Expense)
     def hand_in() -> str:

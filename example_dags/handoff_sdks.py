@@ -1,7 +1,7 @@
 """Combine regular tasks with tasks that use the Rust and Python SDKs (Airflow 3.3 and later).
 
-The stubs are implemented in ``sdks/python/README.md`` and ``sdks/rust/README.md``. Their queues must be
-mapped to a ``PythonCoordinator`` and an ``ExecutableCoordinator``.
+``handoff init rust handoff_sdks`` generates the program of ``double``, and ``programs/publish.py`` is that of
+``publish``. ``README.md`` has the settings for their queues.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from airflow.sdk import Asset, dag, task
 report = Asset(name="report", uri="file:///srv/reports/latest")
 
 
-@dag(schedule=None, tags=["handoff"])
+@dag(schedule=None, description="Run tasks of the Rust and Python SDKs.", tags=["handoff"])
 def handoff_sdks():
     @task
     def values() -> list[int]:

@@ -37,7 +37,7 @@ class LogTheLink(BaseNotifier):
 # [END notifier]
 
 
-@dag(schedule=None, tags=["handoff", "example"])
+@dag(schedule=None, description="Book a trip with each of the four operators.", tags=["handoff", "example"])
 def hitl_all_forms() -> None:
     # [START entry]
     trip = HITLEntryOperator(

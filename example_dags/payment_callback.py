@@ -11,7 +11,7 @@ from airflow_handoff.operators.callback import ExternalCallbackOperator
 PAYMENT = {"type": "object", "required": ["id"], "properties": {"id": {"type": "integer"}}}
 
 
-@dag(schedule=None, tags=["handoff", "example"])
+@dag(schedule=None, description="Wait for a callback from another system.", tags=["handoff", "example"])
 def payment_callback() -> None:
     # [START payment_callback]
     paid = ExternalCallbackOperator(

@@ -7,7 +7,12 @@ from airflow.sdk import Param, dag, task
 from airflow_handoff.operators.hitl import ApprovalOperator
 
 
-@dag(schedule=None, tags=["handoff", "example"], params={"amount": Param(80, type="number")})
+@dag(
+    schedule=None,
+    description="Approve amounts below 100 automatically.",
+    tags=["handoff", "example"],
+    params={"amount": Param(80, type="number")},
+)
 def policy_by_rule() -> None:
     # [START policy_by_rule]
     approve = ApprovalOperator(

@@ -22,7 +22,7 @@ def next_draft(context: Any, comment: str | None) -> Question:
 # [END revise]
 
 
-@dag(schedule=None, tags=["handoff", "example"])
+@dag(schedule=None, description="A rejection requests another draft.", tags=["handoff", "example"])
 def policy_changes() -> None:
     # [START policy_changes]
     review = ApprovalOperator(

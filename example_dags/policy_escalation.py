@@ -17,7 +17,7 @@ def notifier(context: Any) -> None:
     logging.getLogger(__name__).info("%s: %s", event, context["task"].subject)
 
 
-@dag(schedule=None, tags=["handoff", "example"])
+@dag(schedule=None, description="Remind, escalate, and reject after a day.", tags=["handoff", "example"])
 def policy_escalation() -> None:
     # [START policy_escalation]
     decide = ApprovalOperator(

@@ -7,7 +7,7 @@ from airflow.sdk import dag, task
 from airflow_handoff.operators.hitl import ApprovalOperator
 
 
-@dag(schedule=None, tags=["handoff", "example"])
+@dag(schedule=None, description="Three users trigger, review and release.", tags=["handoff", "example"])
 def policy_four_eyes() -> None:
     # [START policy_four_eyes]
     review = ApprovalOperator(task_id="review", subject="Is the change right?", allow_self_approval=False)

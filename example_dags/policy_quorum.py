@@ -7,7 +7,7 @@ from airflow.sdk import dag, task
 from airflow_handoff.operators.hitl import ApprovalOperator, Group
 
 
-@dag(schedule=None, tags=["handoff", "example"])
+@dag(schedule=None, description="Finance and security both approve.", tags=["handoff", "example"])
 def policy_quorum() -> None:
     # [START policy_quorum]
     release = ApprovalOperator(

@@ -14,6 +14,7 @@ PROGRAM = Path(__file__).with_name("programs") / "prices.py"
 
 @dag(
     schedule=None,
+    description="Run a program from a Python task.",
     tags=["handoff", "example"],
     params={"percent": Param(10, type="integer")},
     # Render the percentage as a number, not a string.

@@ -29,7 +29,7 @@ def accepted(*, loop: Any) -> bool:
     return bool(loop.result["chosen_options"] == ["Accept"])
 
 
-@dag(schedule=None, tags=["handoff", "example"])
+@dag(schedule=None, description="Revise a draft in a loop.", tags=["handoff", "example"])
 def revise_until_accepted() -> None:
     @task
     def publish() -> None:

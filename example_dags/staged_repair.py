@@ -38,7 +38,12 @@ def rows_of(connection: Any, query: str, **parameters: Any) -> Rows:
 
 
 # There is one staging table, so runs must not overlap.
-@dag(schedule=None, max_active_runs=1, tags=["handoff", "example"])
+@dag(
+    schedule=None,
+    description="Approve only the differences of a large table.",
+    max_active_runs=1,
+    tags=["handoff", "example"],
+)
 def staged_repair() -> None:
     @task(multiple_outputs=True)
     def stage() -> dict[str, Rows]:

@@ -28,7 +28,7 @@ def rewrite_reply(context: Context, comment: str | None, review: Review) -> Ques
     return Question(result=write_reply(f"Rewrite this reply:\n{review.result}\n\nFeedback:\n{feedback}"))
 
 
-@dag(schedule=None, tags=["handoff", "example"])
+@dag(schedule=None, description="A model rewrites a reply until it is approved.", tags=["handoff", "example"])
 def support_reply() -> None:
     @task.approval(
         edit=True,
