@@ -4,52 +4,52 @@ repos:
     hooks:
       - id: style
         name: style
-        entry: .venv/bin/ruff check --force-exclude
+        entry: .venv-latest/bin/ruff check --force-exclude
         language: system
         types: [python]
       - id: format
         name: format
-        entry: .venv/bin/ruff format --check --force-exclude
+        entry: .venv-latest/bin/ruff format --check --force-exclude
         language: system
         types: [python]
       - id: imports
         name: import directions
-        entry: .venv/bin/lint-imports --no-cache
+        entry: .venv-latest/bin/lint-imports --no-cache
         language: system
         files: ^(provider/|pyproject\.toml)
         pass_filenames: false
       - id: seams
         name: Airflow's private paths and versions in compat only
-        entry: .venv/bin/python scripts/check_seams.py
+        entry: .venv-latest/bin/python scripts/check_seams.py
         language: system
         files: ^(provider/|scripts/check_seams)
         pass_filenames: false
       - id: cycles
         name: import cycles
-        entry: .venv/bin/python scripts/check_cycles.py
+        entry: .venv-latest/bin/python scripts/check_cycles.py
         language: system
         files: ^(provider/|scripts/check_cycles)
         pass_filenames: false
       - id: news
         name: newsfragments
-        entry: .venv/bin/towncrier build --draft --version next
+        entry: .venv-latest/bin/towncrier build --draft --version next
         language: system
         files: ^newsfragments/
         pass_filenames: false
       - id: messages
         name: generated docs and SDK types (scripts/generate.py)
-        entry: .venv/bin/python scripts/generate.py --check
+        entry: .venv-latest/bin/python scripts/generate.py --check
         language: system
         files: ^(provider|sdks|docs|scripts|example_dags)/
         pass_filenames: false
       - id: handoff-capabilities
         name: capability manifests
-        entry: .venv/bin/handoff-capabilities
+        entry: .venv-latest/bin/handoff-capabilities
         language: system
         pass_filenames: false
       - id: handoff-matrix
         name: compatibility matrix
-        entry: .venv/bin/handoff-matrix
+        entry: .venv-latest/bin/handoff-matrix
         language: system
         always_run: true
         pass_filenames: false

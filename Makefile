@@ -91,7 +91,7 @@ install-mysql:
 	@scripts/install-mysql.sh
 
 clean: ## Remove environments, caches and build results
-	rm -rf .venv .venv-* .tools .airflow build dist docs/_build .*_cache
+	rm -rf .venv-* .tools .airflow build dist docs/_build .*_cache
 
 .PHONY: venv environments constraints tools executors install-mysql clean
 
@@ -212,7 +212,7 @@ bench-answers: $(VERSION_ENVS) ## Benchmark answers; see benchmarks/README.md fo
 	@failed=0; for part in resume settle "settle --executor CeleryExecutor --versions $(NEWEST)" \
 		standalone policy batch votes crowd woken; do $(BIN)/python benchmarks/answers.py $$part || failed=1; done; exit $$failed
 
-bench-request-page: $(VERSION_ENVS) # CHECKOUT is another release, with its own .venv.
+bench-request-page: $(VERSION_ENVS) # CHECKOUT is another release, in which `make venv` has run.
 	$(if $(CHECKOUT),,$(error Name the checkout to compare with: make bench-request-page CHECKOUT=PATH))
 	@$(BIN)/python -m benchmarks.request_page "$(CHECKOUT)"
 

@@ -1,6 +1,6 @@
 """Compare a request page's CPU time with another release: ``python -m benchmarks.request_page CHECKOUT``.
 
-Both API servers use one PostgreSQL database, and take turns. The checkout must have its own ``.venv``.
+Both API servers use one PostgreSQL database, and take turns. Run ``make venv`` in the checkout first.
 """
 
 from __future__ import annotations
@@ -46,7 +46,8 @@ def main(checkout: str) -> int:
 def start_baseline(stack: Stack, checkout: Path) -> Iterator[tuple[str, int]]:
     """Start the API server of another checkout, and yield its URL and its process ID."""
     port = find_free_port()
-    command = [str(checkout / ".venv/bin/airflow"), "api-server", "--host", "127.0.0.1", "--port", str(port)]
+    airflow = checkout / f".venv-{NEWEST}/bin/airflow"
+    command = [str(airflow), "api-server", "--host", "127.0.0.1", "--port", str(port)]
     server = Component("baseline", command, env=stack.env, log=stack.home / "baseline.log", cwd=stack.home)
     url = f"http://127.0.0.1:{port}"
 

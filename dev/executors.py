@@ -2,7 +2,7 @@
 
 Run ``make executors`` first. To start one until Ctrl+C::
 
-    .venv/bin/python -m dev.executors kubernetes DAGS_FOLDER --start-delay 40
+    .venv-latest/bin/python -m dev.executors kubernetes DAGS_FOLDER --start-delay 40
 """
 
 from __future__ import annotations

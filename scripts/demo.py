@@ -226,7 +226,7 @@ def print_ways_to_answer(stack: Stack, run_id: str, request: Mapping[str, Any]) 
     body = json.dumps({"chosen_options": [APPROVE], "params_input": _get_form_defaults(request)})
     token = stack.client(user).headers["Authorization"].split()[1]
     print(f"    export HANDOFF_URL={stack.url} HANDOFF_TOKEN={token}")
-    print(f"    .venv/bin/handoff approve {run_id} {DEMO.question}")
+    print(f"    .venv-latest/bin/handoff approve {run_id} {DEMO.question}")
     print("  or with curl:")
     headers = "-H \"Authorization: Bearer $HANDOFF_TOKEN\" -H 'Content-Type: application/json'"
     print(f"    curl -X PATCH {headers} -d '{body}' \"$HANDOFF_URL{path}\"\n", flush=True)

@@ -209,10 +209,19 @@ def create_environment(name: str, part: str | None) -> None:
     if part != "demo":
         check_versions(venv, {"apache-airflow-core": environment.airflow, **environment.expected})
     (venv / (f"ready-{part}" if part else "ready")).touch()
-    default = ROOT / ".venv"
-    if name == NEWEST and not default.resolve().exists():
-        default.unlink(missing_ok=True)
-        default.symlink_to(venv.name)
+    if name == NEWEST:
+        link_latest_environment(venv)
+
+
+def link_latest_environment(venv: Path) -> None:
+    """Give the hooks a path that does not name a version. ``.venv`` belongs to the contributor."""
+    link = ROOT / ".venv-latest"
+    link.unlink(missing_ok=True)
+    link.symlink_to(venv.name)
+    own_venv = ROOT / ".venv"
+    # Through such a link, `uv sync` would replace the pinned packages.
+    if own_venv.is_symlink() and own_venv.resolve() == venv.resolve():
+        own_venv.unlink()
 
 
 def check_versions(venv: Path, expected: Mapping[str, str]) -> None:

@@ -73,6 +73,13 @@ SQL_PATHS = (
 )
 
 
+def pytest_configure(config: pytest.Config) -> None:
+    """Run only the quick tests if none are selected, because the others need more tools and environments."""
+    has_paths = config.args_source is not pytest.Config.ArgsSource.TESTPATHS
+    if not (has_paths or config.option.markexpr or config.option.keyword):
+        config.option.markexpr = "not slow and not full"
+
+
 def pytest_itemcollected(item: pytest.Item) -> None:
     """Add the markers that follow from a test's path."""
     if item.nodeid.startswith(VERSIONED_PATHS):

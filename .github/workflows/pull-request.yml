@@ -47,4 +47,4 @@ jobs:
         if: matrix.target == 'test-system'
       - run: make "$TARGET"
       - name: Check the Python version
-        run: .venv/bin/python --version | grep -F "Python ${{ matrix.python }}."
+        run: .venv-latest/bin/python --version | grep -F "Python ${{ matrix.python }}."

@@ -55,6 +55,7 @@ def test_every_requirement_is_pinned_and_fits(airflow):
     assert not unfit, f"run `make constraints`: {unfit}"
 
 
+@pytest.mark.skipif(not Path(sys.prefix).name.startswith(".venv-"), reason="Only Make pins its environments.")
 def test_installed_versions_match_constraints():
     """The constraint file was used: no installed distribution differs from it."""
     running = ".".join(version("apache-airflow-core").split(".")[:2])

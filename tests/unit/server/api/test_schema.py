@@ -20,7 +20,7 @@ from tests.unit.server.conftest import ROOT_PATH, Api
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 
 #: It needs a newer starlette than the older Airflows have: a program of its own, in the newest's environment.
-SCHEMATHESIS = Path(__file__).parents[4] / ".venv" / "bin" / "schemathesis"
+SCHEMATHESIS = Path(__file__).parents[4] / ".venv-latest" / "bin" / "schemathesis"
 #: Examples for each operation.
 EXAMPLES = "15"
 
@@ -66,7 +66,7 @@ def _described(address: str, dag_id: str) -> dict:
 def test_no_request_causes_500(api, dag_id, address, tmp_path):
     """Schemathesis sends valid and broken requests to every route, with a login."""
     if not SCHEMATHESIS.exists():
-        skip_or_fail("schemathesis is missing: `make venv` installs it into .venv")
+        skip_or_fail("schemathesis is missing: `make venv` installs it")
     for number in range(3):
         rows.add_task(dag_id, "run", "gate", map_index=number)
     described = tmp_path / "openapi.json"
