@@ -33,11 +33,16 @@ class TextOrJson(FieldType):
 class LinesOrJson(FieldType):
     """A list whose items have no declared type."""
 
-    example_value = ("one", "two")
-
     def format_hint(self, formats: Formats) -> str:
         """Return instructions to show next to the control."""
         return "One per line, or a list in JSON format."
+
+    def format_example(self, formats: Formats) -> str:
+        """Return a list in JSON format, because only that format can be invalid."""
+        return '["one", "two"]'
+
+    def _format_for_input(self, value: Any, formats: Formats) -> str:
+        return "\n".join(value) if _fits_lines(value) else super()._format_for_input(value, formats)
 
     def _parse(self, text: str, formats: Formats) -> Any:
         try:
@@ -46,7 +51,8 @@ class LinesOrJson(FieldType):
             if _looks_like_json(text, accepts_lists=True):
                 raise
             return self._parse_lines(text, formats)
-        if "type" in self.schema and isinstance(value, str | int | float):  # Only a list would be valid.
+        expects_list = "type" in self.schema or _fits_lines(self.sample)
+        if expects_list and isinstance(value, str | int | float):  # It is the only line.
             return self._parse_lines(text, formats)
         return value
 
@@ -56,6 +62,16 @@ class LinesOrJson(FieldType):
         if all(isinstance(item, str) for item in self.sample or ()):
             return lines
         return [TextOrJson({}).parse(line, formats) for line in lines]
+
+
+def _fits_lines(value: Any) -> bool:
+    """Return whether each item of a list is a line of text that cannot be taken for JSON."""
+    if not isinstance(value, list | tuple) or not all(isinstance(item, str) for item in value):
+        return False
+    return all(
+        item.splitlines() == [item.strip()] == [item] and item[0] not in '"[{' and item != "null"
+        for item in value
+    )
 
 
 def _looks_like_json(text: str, *, accepts_lists: bool) -> bool:

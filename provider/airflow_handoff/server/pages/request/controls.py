@@ -20,6 +20,8 @@ from airflow_handoff.hitl.fields.alignment import align_items
 from airflow_handoff.hitl.fields.base import Choice, dump_sorted_json
 from airflow_handoff.hitl.fields.containers import ListType, Record
 from airflow_handoff.hitl.fields.rendering import fits_control
+from airflow_handoff.hitl.fields.schema import list_json_types
+from airflow_handoff.hitl.fields.untyped import LinesOrJson, TextOrJson
 from airflow_handoff.hitl.presentation.markdown import MAX_UNSCROLLED_ROWS
 from airflow_handoff.hitl.presentation.prose import describe_whitespace
 from airflow_handoff.hitl.presentation.text import reveal_invisible, truncate_at_word
@@ -83,7 +85,8 @@ class Control:
     def is_password(self) -> bool:
         """Whether to hide what is typed. A password input would drop the line breaks of a value."""
         has_format = self.kind.schema.get("format") == "password"
-        return has_format and self.kind.control == "text" and "\n" not in self.texts[-1]
+        is_text = self.kind.control == "text" or isinstance(self.kind, TextOrJson)
+        return has_format and is_text and "\n" not in self.texts[-1]
 
     @property
     def suggestions(self) -> list[str]:
@@ -140,6 +143,8 @@ class Control:
             return True
         if self.current == "" and self.kind.schema.get("minLength") and not self.kind.nullable:
             return True
+        if self.original is None and self.widget == "json" and not list_json_types(self.kind.schema):
+            return False
         can_be_empty = self.kind.nullable or self.widget in ("boolean", "fixed", "choices", "table", "lines")
         return self.required and self.current is None and not can_be_empty
 
@@ -218,7 +223,7 @@ class Control:
             return False
         if self.kind.nullable or (self.original is None and self.widget == "json"):
             return None
-        if isinstance(self.kind, ListType):
+        if isinstance(self.kind, ListType) or (isinstance(self.kind, LinesOrJson) and self.current):
             return []
         if self.kind.control == "text" and self.current is not None:
             return ""

@@ -270,6 +270,8 @@ def test_unknown_locale_and_zone_fall_back(name: str) -> None:
         (Param(1, type=["integer", "string"]), "500", 500),
         (Param(["a"]), "one\r\n\r\n2", ["one", "2"]),
         (Param(["a"]), '["one", 2]', ["one", 2]),
+        (Param(["a"]), "2", ["2"]),
+        (Param(["a"]), "", []),
         (Param([1]), "1\r\n2", [1, 2]),
         (Param(type="array"), "4711", ["4711"]),
     ],
@@ -331,3 +333,10 @@ def test_a_password_is_not_legible_in_its_input(default):
     form = Form(build_form_fields({"pin": param}), BERLIN)
     assert '<input type="password"' in rendered(form)
     assert submit(form).parse_values() == {"pin": default}
+
+
+def test_untyped_fields_start_as_they_can_be_entered():
+    """Plain texts are lines, and a field whose default is null can stay empty."""
+    controls = Form(build_form_fields({"tags": ["a", "b"], "odd": ["[a"], "po": None}), BERLIN).controls
+    assert (controls["tags"].texts, json.loads(controls["odd"].texts[0])) == (["a\nb"], ["[a"])
+    assert not controls["po"].must_fill
