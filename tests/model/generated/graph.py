@@ -36,6 +36,8 @@ class RunModel:
         self.items = None
         #: Requests by task name and index. The index is the map index or the loop iteration, or else -1.
         self.requests = {}
+        #: Every request that was opened, including the cleared ones.
+        self.all_requests = []
         #: The outcomes of summaries and of requests whose state was set, by the same keys. An Op's success is
         #: ``marked``. Another state makes an approval ``overruled``, and a rejection a ``veto``. Skipping a
         #: pending approval is a ``veto`` too.

@@ -275,6 +275,12 @@ class History:
             item = question[0] if question else "+".join(current) if isinstance(current, list) else current
             request = model.requests[key] = Request.open(node, item, now())
             request.may_forget = self.audit_log_deleted
+            request.was_opposed = any(
+                earlier.may_oppose_proposal
+                for earlier in model.all_requests
+                if (earlier.node.name, earlier.item) == (node.name, item)
+            )
+            model.all_requests.append(request)
         is_superseded = self._is_superseded(model, key)
         if state == "skipped":
             outcome = self.read_xcoms(ti).get("handoff_outcome") or {}

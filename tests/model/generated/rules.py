@@ -144,6 +144,8 @@ class Request:
     turned_away: set[tuple[str, int]] = field(default_factory=set)
     #: Whether any answer was refused because of the task's state, which may keep the timeout from approving.
     may_have_turned_away: bool = False
+    #: Whether a request about its item was rejected or corrected before a clear, which may do the same.
+    was_opposed: bool = False
     #: Everyone who has answered, and those for whom they did.
     respondents: set[str] = field(default_factory=set)
 
@@ -156,6 +158,12 @@ class Request:
                 replace(State(now), outcome="yes" if node.kind in APPROVALS else request._default)
             }
         return request
+
+    @property
+    def may_oppose_proposal(self):
+        """Whether users may have decided on something else than the first proposal."""
+        endings = {(state.outcome, state.round, state.quantity) for state in self.states if state.outcome}
+        return bool(self.respondents and endings - {("yes", 1, proposed(1))})
 
     @property
     def outcomes(self):
@@ -321,7 +329,8 @@ class Request:
 
     def _ticked(self, state, context):
         timed_out = self._apply_timeout(state, context)
-        if self.may_have_turned_away and continues_on_timeout(self.node) and timed_out != [state]:
+        may_fail = self.may_have_turned_away or (self.was_opposed and self.node.kind in APPROVALS)
+        if may_fail and continues_on_timeout(self.node) and timed_out != [state]:
             return [*timed_out, replace(state, outcome="failed")]
         return timed_out
 
