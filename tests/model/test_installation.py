@@ -23,7 +23,7 @@ from airflow_handoff.operators import hitl
 
 pytestmark = pytest.mark.compat
 
-README = Path(__file__).parents[2] / "README.md"
+QUICK_START = Path(__file__).parents[2] / "docs/getting-started/quickstart.md"
 PROGRAM = """
 from airflow_handoff_sdk import task
 
@@ -39,11 +39,11 @@ def get_page(airflow, path):
     return response
 
 
-def test_readme_dag_releases_and_exports_a_correction(airflow):
-    examples = re.findall(r"```python\n(.*?)```", README.read_text(encoding="utf-8"), re.DOTALL)
+def test_quick_start_dag_releases_and_exports_a_correction(airflow):
+    examples = re.findall(r"```python\n(.*?)```", QUICK_START.read_text(encoding="utf-8"), re.DOTALL)
     (source,) = [example for example in examples if "def payment_run" in example]
-    namespace = {"__name__": "readme"}
-    exec(compile(source, README, "exec", dont_inherit=True), namespace)
+    namespace = {"__name__": "quick_start"}
+    exec(compile(source, QUICK_START, "exec", dont_inherit=True), namespace)
     amounts = []
 
     def build_dag():

@@ -44,8 +44,8 @@ def test_complete_dag_has_only_its_deliberate_mistakes(check_source, source):
 
 
 def test_readme_shows_the_real_explanation(check_source):
-    """It is that of the Dag with a table."""
-    source = next(block.values[0] for block in DAGS if "def payment_run" in block.values[0])
+    """It is that of its first Dag."""
+    source = next(block.values[0] for block in DAGS if block.id.startswith("README"))
     (explanation,) = check_source(source).explanations
     assert str(explanation) in (ROOT / "README.md").read_text()
 
