@@ -252,7 +252,7 @@ def test_the_recipes_erase_every_marker(tools, scope):
         answer["question"]["table"]["proposed"]["sha256"],
     ]
     assert list_tables_with(markers) > {"log"}
-    erase_run, delete_dag, clean_log, erase_dag = re.findall(
+    erase_run, _, delete_dag, clean_log, erase_dag = re.findall(
         r"DELETE .*?;|^airflow .*", MANUAL.read_text(), re.M
     )
     if scope == "run":
