@@ -37,12 +37,6 @@ def show_guide(_app: Any, page: str, source: list[str]) -> None:
         source[0] = text.replace("```rust,no_run", "```rust").replace("](../../docs/", "](../")
 
 
-def offer_earlier_upgrades(_app: Any, _page: str, source: list[str]) -> None:
-    """Turn the link to the earlier upgrade steps into a download, because they are no page of the manual."""
-    source[0] = source[0].replace("(../../UPGRADING-EARLIER.md)", "(path:../../UPGRADING-EARLIER.md)")
-
-
 def setup(app: Any) -> None:
     """Register the build hooks."""
     app.connect("source-read", show_guide)
-    app.connect("source-read", offer_earlier_upgrades)
