@@ -211,6 +211,14 @@ def test_a_draft_that_is_not_kept_is_generated_again(airflow, monkeypatch, confi
     assert any(reason in line for line in lines if "draft of round 1" in line)
 
 
+@pytest.mark.full
+def test_a_draft_with_a_secret_in_before_is_not_kept(airflow):
+    run = Rounds(airflow, lambda text: Question(result={"text": text}, before={"password": "made-up"}))
+    run.request_changes("ada")
+    assert "Draft 2" in run.open("ada").text
+    assert "handoff_draft" not in [row["event"] for row in audit_log.read_raw_entries(run.dag_id, 0, 100)]
+
+
 @pytest.mark.parametrize("shape", ["body", *mark_full("fields", "table")])
 def test_revise_gets_the_real_draft_and_its_secret_stays_masked(airflow, shape):
     secret = f"pw{Random(shape).randrange(10**12)}"

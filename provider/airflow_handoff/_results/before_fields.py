@@ -50,7 +50,7 @@ class BeforeFields:
     @classmethod
     def from_value(cls, before: Any, result: Any, not_secret: Collection[str]) -> BeforeFields:
         """Convert and mask ``before``, which may also be the XCom of an earlier round."""
-        if isinstance(before, Mapping) and before.keys() == {"version", _XCOM_KEY}:
+        if _is_xcom(before):
             return cls.from_xcom(before)
         types = display.infer_schema([before])
         real = _convert_to_json(before)
@@ -90,6 +90,18 @@ class BeforeFields:
         )
         comparison_json = comparison.model_dump_json(exclude_defaults=True)
         return shown_result.model_copy(update={"comparison": comparison_json})
+
+
+def has_masked_fields(before: Any) -> bool:
+    """Return whether *before* is the XCom of fields with a secret, which no masker finds in its JSON text."""
+    if not _is_xcom(before):
+        return False
+    fields = BeforeFields.from_xcom(before)
+    return fields.real != fields.shown
+
+
+def _is_xcom(value: object) -> bool:
+    return isinstance(value, Mapping) and value.keys() == {"version", _XCOM_KEY}
 
 
 def _convert_to_json(value: Any) -> Any:

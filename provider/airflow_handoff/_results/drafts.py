@@ -15,6 +15,7 @@ import msgspec
 
 from airflow_handoff._airflow import plugin_calls
 from airflow_handoff._results import display
+from airflow_handoff._results.before_fields import has_masked_fields
 from airflow_handoff._results.encoding import prepare_for_xcom
 from airflow_handoff._results.values import to_jsonable
 from airflow_handoff._schema import formats
@@ -133,6 +134,8 @@ def _check_content(state: RequestState, fields: Mapping[str, Any], *, is_complet
 
 
 def _has_masked_values(state: RequestState, fields: Mapping[str, Any]) -> bool:
+    if has_masked_fields(fields.get("before")):
+        return True
     not_secret = state.result.not_secret if state.result else ()
     for value in fields.values():
         plain = to_jsonable(value)
