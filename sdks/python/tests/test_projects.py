@@ -146,6 +146,7 @@ class ProjectTest(unittest.TestCase):
 
     def test_hidden_files_are_named_and_links_stay_within_what_is_packed(self):
         """A link does not lead into a folder that is left out."""
+        subprocess.run(["git", "init", "-q", self.project], check=True, env=self.env)
         for name in (".aws/credentials", "data/rates.csv", ".git/objects/a"):
             self.write(name, "")
         (self.project / "shop" / "data").symlink_to("../data")
