@@ -98,6 +98,7 @@ def test_the_page_requests_changes_or_rejects(airflow):
     assert "passes on your comment and your valid edits" in summary.text
     summary.press("Request changes")
     assert run.reviews[0].result == "Edited"
+    assert "Changes since round 1" in run.open("bob").text
     run.open("ada").enter("field-0", "No").press("Reject").press("Reject")
     assert (run.xcom("handoff")["outcome"], run.calls, run.paid) == ("rejected", 2, [])
     assert "final" not in run.open("ada").text.lower()

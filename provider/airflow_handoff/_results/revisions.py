@@ -186,10 +186,12 @@ class ResultReviser(Reviser):
 
     def _replace_cursors(self, fields: Fields) -> Fields:
         proposal = self._held_result.latest_proposal
-        converted = {"result": proposal.result, "before": proposal.before} if proposal else {}
-        return {
-            name: item if converted.get(name) is None else converted[name] for name, item in fields.items()
-        }
+        if proposal is None:
+            return fields
+        converted = {"result": proposal.result}
+        if proposal.table:
+            converted["before"] = proposal.before
+        return {name: converted.get(name, value) for name, value in fields.items()}
 
     @contextlib.contextmanager
     def _undo_on_error(self) -> Iterator[None]:

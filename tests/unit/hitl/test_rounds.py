@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import json
 from datetime import datetime, timezone
 
 import pytest
@@ -11,11 +12,14 @@ from msgspec.structs import replace
 from airflow_handoff._request.revise_call import call_revise, takes_review
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.presentation import rounds
+from airflow_handoff.hitl.presentation.result import ENGLISH
 from airflow_handoff.hitl.question import FINAL_KEY, Answer, FormField, Question, Respondent
 from airflow_handoff.hitl.rounds import list_comments
-from airflow_handoff.hitl.state import RequestState, Revisions
+from airflow_handoff.hitl.state import RequestState, Revisions, ShownResult
+from airflow_handoff.hitl.transitions import record_previous_draft
 from airflow_handoff.hitl.validation import Refused
 from airflow_handoff.hitl.verdict import Counted, Rejected, Revised, apply_decision, evaluate_event
+from airflow_handoff.server.pages.request.rounds import compare_with_previous_round
 
 NOW = datetime(2027, 1, 4, tzinfo=timezone.utc)
 ANNOUNCED = Revisions(takes_review=True)
@@ -30,6 +34,7 @@ ACTIONS = {
 
 
 def play(steps, revisions=ANNOUNCED, **rules):
+    """Return the state and the decision after votes such as ``ada changes, bob rejects``."""
     form = {"text": FormField("text", has_default=True, value="draft")}
     question = Question(subject="Send?", options=("Approve", "Reject"), form=form)
     policy = Rules(**{"max_rounds": 3, "required_approvals": 2} | rules)
@@ -72,10 +77,12 @@ def play(steps, revisions=ANNOUNCED, **rules):
     ],
 )
 def test_a_rejection_is_final_if_enough_votes_say_so(steps, arguments, expected):
+    """The task must also have announced the flag."""
     assert type(play(steps, **arguments)[1]) is expected
 
 
 def test_the_flag_is_no_form_value_and_is_stored_only_if_set():
+    """Other votes keep their stored form."""
     final, plain = play("ada rejects, bob changes", required_rejections=3)[0].votes
     assert (final.final, final.params_input, final.changed) == (True, {"text": "draft"}, {})
     assert "final" not in plain.model_dump() | plain.plain.model_dump()
@@ -85,11 +92,13 @@ def test_the_flag_is_no_form_value_and_is_stored_only_if_set():
     ("revisions", "edits"), [(ANNOUNCED, {"text": ("draft", "edited")}), (Revisions(), {})]
 )
 def test_only_the_deciding_rejection_passes_on_its_edits(revisions, edits):
+    """A function of two arguments gets none."""
     state, _ = play("ada edits, bob edits", revisions, required_rejections=2)
     assert [vote.changed for vote in state.earlier] == [{}, edits]
 
 
 def test_each_comment_has_its_round():
+    """A rejection that a correction has discarded does not end its round."""
     steps = "ada changes, bob corrects, ada changes, cleo edits, ada changes, bob corrects"
     state, _ = play(steps, required_rejections=2)
     comments = list_comments(state, state.votes)
@@ -99,12 +108,14 @@ def test_each_comment_has_its_round():
 
 @pytest.mark.parametrize("revisions", [ANNOUNCED, None])
 def test_messages_mention_a_final_rejection_only_if_the_task_accepts_it(revisions):
+    """An earlier worker announces nothing."""
     sentence = rounds.describe_plain_rejection(play("ada changes", revisions)[0])
     assert "1 round left" in sentence
     assert ("end the review" in sentence) == (revisions is not None)
 
 
 def decorate(function, **supplied):
+    """Wrap a function as a decorator does."""
     return functools.wraps(function)(lambda *args, **kwargs: function(*args, **kwargs, **supplied))
 
 
@@ -121,4 +132,26 @@ def decorate(function, **supplied):
     ],
 )
 def test_revise_gets_the_review_only_if_it_requires_it(function, expected):
+    """Any function that works with two arguments still gets two."""
     assert call_revise(function, {}, "comment", "review" if takes_review(function) else None) == expected
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "texts", "fields"),
+    [
+        ("20 EUR", "200 EUR", [("20 EUR", "200 EUR")], []),
+        ({"value": "20 EUR"}, {"value": "200 EUR"}, [("20 EUR", "200 EUR")], []),
+        ({"to": "Kim", "refund": 20}, {"to": "Kim", "refund": 30}, [], [("20", "30")]),
+        ("Same", "Same", [], []),
+    ],
+)
+def test_a_draft_is_compared_with_the_previous_round(old, new, texts, fields):
+    """Only the comment that asked for it stands beside the changes, and the digest ignores them."""
+    state, _ = play("ada changes, cleo corrects, bob changes")
+    state = state.model_copy(update={"result": ShownResult(value=json.dumps(new))})
+    compared = record_previous_draft(state, "", json.dumps(old))
+    changes = compare_with_previous_round(compared, ENGLISH)
+    assert [comment.text for comment in changes.comments] == ["bob changes"]
+    assert (changes.texts, [(field.before, field.after) for field in changes.fields]) == (texts, fields)
+    assert bool(changes.note) == (old == new)
+    assert compared.has_digest(state.digest)

@@ -21,6 +21,7 @@ from airflow_handoff._airflow.permissions import filter_permitted_dags
 from airflow_handoff._store.inbox import Order, RequestFilters
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.presentation.description import Description
+from airflow_handoff.hitl.presentation.rounds import describe_plain_rejection
 from airflow_handoff.server.caller import Client, User
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Obstacle
@@ -400,6 +401,7 @@ def _build_selection_fields(
     return {
         "selection": batch.encode_selection(request),
         "needs_review": reason,
+        "rejection_note": "" if reason else describe_plain_rejection(request.state),
         "body": "" if reason else render_markdown(request.render_body_and_result(formats)),
         "denied": restriction.reason if is_denied else "",
     }

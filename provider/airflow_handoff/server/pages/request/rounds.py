@@ -2,12 +2,70 @@
 
 from __future__ import annotations
 
-from typing import Any
+import json
+from typing import Any, NamedTuple
 
+from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.presentation import rounds
+from airflow_handoff.hitl.presentation.field_changes import FieldChange, list_field_changes
+from airflow_handoff.hitl.presentation.result import get_description
 from airflow_handoff.hitl.question import REJECT, drop_comment
+from airflow_handoff.hitl.rounds import ReviewComment, list_comments
+from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.votes import count_votes
 from airflow_handoff.server.services.users.access import Access
+
+
+class RoundChanges(NamedTuple):
+    """How a draft differs from that of the previous round.
+
+    :param comments: Those of the rejections that asked for it.
+    :param texts: The old and the new body or text result, if they differ.
+    :param note: What is not compared, or that nothing has changed.
+    """
+
+    comments: list[ReviewComment]
+    texts: list[tuple[str, str]]
+    fields: list[FieldChange]
+    note: str
+
+
+def compare_with_previous_round(state: RequestState, formats: Formats) -> RoundChanges | None:
+    """Compare the masked drafts, if the task has stored the previous one."""
+    revisions = state.revisions
+    if revisions is None or revisions.previous_body is None:
+        return None
+    comments = [
+        comment
+        for comment in list_comments(state, votes=())
+        if comment.round == state.round - 1 and not comment.approved
+    ]
+    texts = [(revisions.previous_body, get_description(state))]
+    fields = []
+    note = "The table is not compared." if state.table else ""
+    result = state.result
+    if result and result.value is not None and revisions.previous_result is not None:
+        old_fields = _split_result(revisions.previous_result)
+        new_fields = _split_result(result.value)
+        if _is_lone_text(old_fields) and _is_lone_text(new_fields):
+            texts.append((old_fields["value"], new_fields["value"]))
+        else:
+            fields = list_field_changes(old_fields, new_fields, json.loads(result.types), formats)
+    elif result:
+        note = "The result is not compared."
+    texts = [(old, new) for old, new in texts if old != new]
+    if not (texts or fields or note):
+        note = f"The {'result' if result else 'text'} looks the same as before."
+    return RoundChanges(comments, texts, fields, note)
+
+
+def _split_result(shown_json: str) -> dict[str, Any]:
+    value = json.loads(shown_json)
+    return value if isinstance(value, dict) else {"value": value}
+
+
+def _is_lone_text(fields: dict[str, Any]) -> bool:
+    return fields.keys() == {"value"} and isinstance(fields["value"], str)
 
 
 def build_actions(access: Access) -> dict[str, Any]:
