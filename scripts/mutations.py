@@ -37,7 +37,7 @@ MUTATIONS = {
     ),
     "escalation-starts-at-once": ("return max(state.level, due)", "return len(state.policy.levels)"),
     "exclusive-step-keeps-assignees": ("if step.exclusive and step.people:", "if False:"),
-    "one-round-too-many": ("state.round < rules.max_rounds", "state.round <= rules.max_rounds"),
+    "one-round-too-many": ("max_rounds - self.round, 0)", "max_rounds - self.round + 1, 0)"),
     "comment-not-required": ('if rules.comment == "required":', "if False:"),
     "delegate-votes-twice": ("now), on_behalf_of=delegator)", "now), on_behalf_of=None)"),
     "changed-result-released": (
@@ -245,7 +245,7 @@ TESTS = {
     ),
     "indirect-setups-ignored": ("if not self._setups:", "if True:", _TABLES),
     "one-index-is-enough": (
-        "all(has_same_indexes(node, decider, items) for node in downstream_nodes)",
+        "all(has_same_indexes(node, decider, items) for node in self._list_nodes_after(decider))",
         "True",
         _TABLES,
     ),

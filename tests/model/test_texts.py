@@ -74,6 +74,13 @@ def test_a_text_is_compared_with_before(airflow):
 
 
 @pytest.mark.full
+def test_the_log_says_that_markdown_needs_a_text_result(airflow, capfd):
+    run = Review(airflow, {"title": "Weekly", "text": "## Sales"}, markdown=True)
+    assert "## Sales" in run.open("ada").text
+    assert "applies only to a text result" in "".join(capfd.readouterr())
+
+
+@pytest.mark.full
 def test_a_correction_that_a_mask_hides_says_changed(airflow):
     run = Review(airflow, {"secret_note": LETTER}, edit=True)
     run.approve("ada", secret_note=CORRECTED)

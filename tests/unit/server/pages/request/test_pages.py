@@ -477,7 +477,7 @@ async def test_earlier_approvers_see_a_correction_and_vote_again(api: Api, dag_i
         assert (await send(api, address(dag_id), values, user="alice")).status_code == 303
         rows.count_vote(dag_id, "run", "ask")
         page = await api.call("GET", address(dag_id), cookie=True, user="bob")
-        (top,) = re.findall(r'(?s)corrections">(.*?)</p>.*A claim of 500', page.text)
+        (top,) = re.findall(r'(?s)corrections">(.*?)</div>.*A claim of 500', page.text)
         assert re.sub("<[^>]+>", "", top).endswith(said)
         assert f'value="{amount}"' in page.text
     page = await api.call("GET", address(dag_id), cookie=True, user="alice")
