@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from cryptography.fernet import Fernet
 from dev.receivers import build_smtp_environment, run_mail_server
 
 from tests.system.browser import Browser
@@ -14,7 +13,8 @@ from tests.tiers import mark_full
 from tests.upgrade_fixtures.v0_3_0.record import approve
 from tests.upgrade_fixtures.v0_5_0.record import TABLE_PAGE
 from tests.upgrade_fixtures.v0_7_0.record import decide_invoice, is_reminder_shown, wait_for_question
-from tests.upgrade_fixtures.v0_8_0.record import PASSWORD, answer_question, build_stack
+from tests.upgrade_fixtures.v0_8_0.record import PASSWORD, answer_question
+from tests.upgrade_fixtures.v0_9_0.record import CORRECTED, build_stack
 
 pytestmark = pytest.mark.journey
 
@@ -22,7 +22,7 @@ pytestmark = pytest.mark.journey
 DECISIONS = {"A": "Approve", "B": "Reject", "C": "Approve"}
 
 
-@pytest.fixture(scope="module", params=["0.8.0", *mark_full("0.7.0", "0.6.0", "0.5.0")])
+@pytest.fixture(scope="module", params=["0.9.0", *mark_full("0.8.0", "0.7.0", "0.6.0", "0.5.0")])
 def release(request):
     """The version that recorded the requests. CI has the latest one."""
     return request.param
@@ -39,10 +39,8 @@ def mail_server(release):
 def upgraded(release, mail_server, tmp_path_factory):
     """Airflow with the current code on the recorded database. Only the Dag ``results`` is unpaused."""
     folder = tmp_path_factory.mktemp("upgrade")
-    bundles = FIXTURES / ("v0_8_0" if release == "0.8.0" else "v0_7_0") / "bundles"
-    env = build_smtp_environment(mail_server[0]) | {
-        "AIRFLOW__CORE__FERNET_KEY": Fernet.generate_key().decode()
-    }
+    bundles = FIXTURES / {"0.9.0": "v0_9_0", "0.8.0": "v0_8_0"}.get(release, "v0_7_0") / "bundles"
+    env = build_smtp_environment(mail_server[0])
     with database(release, folder) as url, build_stack(folder, url, bundles, **env) as stack:
         stack.wait_dag("results")
         unpause(stack, "results")
@@ -180,6 +178,29 @@ def test_timeline_keeps_a_reminder(upgraded):
     assert is_reminder_shown(upgraded)
 
 
+@pytest.mark.parametrize("task_id", ["resumed", "retried"])
+def test_second_round_keeps_its_correction(upgraded, task_id):
+    """The text is displayed differently now, but has the same digest."""
+    resume_run(upgraded, "rounds")
+    page = upgraded.client("grace").get(f"/handoff/answer?dag_id=rounds&run_id=open&task_id={task_id}")
+    assert "<del>20</del><ins>200</ins>" in page.text
+    answer_question(upgraded, "rounds", task_id, "Approve", user="grace")
+    instances = upgraded.wait_tasks("rounds", "open", {task_id: "success"}, timeout=300)
+    assert instances[task_id]["try_number"] == (2 if task_id == "retried" else 1)
+    assert upgraded.xcom("rounds", "open", task_id) == CORRECTED
+
+
+@pytest.mark.full
+def test_second_round_leads_to_a_third(upgraded):
+    """Grace requests changes, and both approve the next draft."""
+    resume_run(upgraded, "rounds")
+    answer_question(upgraded, "rounds", "revised", "Reject", user="grace", comment="Thanks.")
+    for user in ("ada", "grace"):
+        answer_question(upgraded, "rounds", "revised", "Approve", user=user)
+    upgraded.wait_tasks("rounds", "open", {"revised": "success"}, timeout=300)
+    assert upgraded.xcom("rounds", "open", "revised").endswith("Thanks.")
+
+
 @pytest.fixture(params=["resumed", *mark_full("retried", "cleared")])
 def continued(upgraded, request):
     """The ID of a Dag whose tasks resume, fail once as they resume, or are all cleared before that."""
@@ -233,7 +254,7 @@ def test_equal_questions_keep_their_own_answers(upgraded, continued):
 
 
 def test_typed_password_is_released_unless_its_task_is_cleared(upgraded, continued):
-    """Ada had typed it with the first of two votes, which the audit log has unmasked."""
+    """Ada had typed it with the first of two votes, which 0.8.0 recorded unmasked and 0.9.0 encrypted."""
     if continued == "cleared":
         answer_question(upgraded, continued, "account", "Approve")
     answer_question(upgraded, continued, "account", "Approve", user="grace")

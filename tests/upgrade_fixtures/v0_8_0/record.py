@@ -11,6 +11,7 @@ import shutil
 import socket
 import sys
 import tempfile
+from collections.abc import Callable
 from importlib.metadata import version
 from pathlib import Path
 
@@ -34,11 +35,11 @@ def build_stack(folder: Path, database: str, bundles: Path = BUNDLES, **env: str
     return stack
 
 
-def build_bundles() -> None:
+def build_bundles(bundles: Path) -> None:
     """Pack the programs with the tools of this release."""
-    previous.build_bundles(BUNDLES)
+    previous.build_bundles(bundles)
     build = [sys.executable, "-B", "-m", "airflow_handoff.cli", "bundle", "build", HERE / "project"]
-    run([*build, "-o", BUNDLES / "project"], HERE)
+    run([*build, "-o", bundles / "project"], HERE)
 
 
 def answer_question(
@@ -61,19 +62,30 @@ def answer_and_pause(stack: Stack, dag_id: str) -> None:
     stack.client().patch(f"/api/v2/dags/{dag_id}", json={"is_paused": True}).raise_for_status()
 
 
-if __name__ == "__main__":
-    build_bundles()
+def prepare_requests(stack: Stack) -> dict:
+    """Bring every task into the state to record, pause all Dags, and return Grace's draft."""
+    for dag_id in DAG_IDS:
+        answer_and_pause(stack, dag_id)
+    return previous.prepare_requests(stack)
+
+
+def record_release(
+    target: Path, release: str, commit: str, build: Callable[..., Stack], prepare: Callable[[Stack], dict]
+) -> None:
+    """Write the bundles and the draft into *target*, and the database rows beside it."""
+    build_bundles(target / "bundles")
     with tempfile.TemporaryDirectory() as temporary, socket.socket() as mail_server:
         mail_server.bind(("127.0.0.1", 0))  # It does not listen, so every email fails.
         smtp = build_smtp_environment(mail_server.getsockname()[1])
         folder = Path(temporary)
-        with build_stack(
-            folder, f"sqlite:///{folder}/airflow.db?timeout=120", RECORDING="1", **smtp
-        ) as stack:
-            for dag_id in DAG_IDS:
-                answer_and_pause(stack, dag_id)
-            draft = previous.prepare_requests(stack)
-        folders = (folder, stack.home, HERE, ROOT)
-        text = dump(folder / "airflow.db", "faa99b75", stack.url, folders, version("apache-airflow-core"))
-    (HERE.parent / "0.8.0.json").write_text(text)
-    (HERE / "draft.json").write_text(json.dumps(draft, indent=2) + "\n")
+        database = f"sqlite:///{folder}/airflow.db?timeout=120"
+        with build(folder, database, target / "bundles", RECORDING="1", **smtp) as stack:
+            draft = prepare(stack)
+        folders = (folder, stack.home, target, ROOT)
+        text = dump(folder / "airflow.db", commit, stack.url, folders, version("apache-airflow-core"))
+    (target.parent / f"{release}.json").write_text(text)
+    (target / "draft.json").write_text(json.dumps(draft, indent=2) + "\n")
+
+
+if __name__ == "__main__":
+    record_release(HERE, "0.8.0", "faa99b75", build_stack, prepare_requests)
