@@ -204,7 +204,7 @@ def test_a_draft_that_is_not_kept_is_generated_again(airflow, monkeypatch, confi
     assert ("handoff_draft" in events) == (reason == "decrypt")
     if reason == "decrypt":
         other_key = Fernet(Fernet.generate_key())
-        other_key.is_encrypted = True
+        monkeypatch.setattr(audit_log, "can_encrypt", lambda: True)
         monkeypatch.setattr(audit_log, "get_fernet", lambda: other_key)
     run.retry("ada")
     assert (run.paid, "Draft 3" in run.open("ada").text) == ([], True)
