@@ -188,9 +188,7 @@ class ResultReviser(Reviser):
         proposal = self._held_result.latest_proposal
         if proposal is None:
             return fields
-        converted = {"result": proposal.result}
-        if proposal.table:
-            converted["before"] = proposal.before
+        converted = {"result": proposal.result, "before": proposal.before}
         return {name: converted.get(name, value) for name, value in fields.items()}
 
     @contextlib.contextmanager

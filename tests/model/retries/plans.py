@@ -59,7 +59,7 @@ def generate_plans(seed, short=False):
             changes = tuple(name for name in changes if name not in ("body", "subject", "amount"))
         count = choose.randint(1, 2) if short else choose.randint(2, 6)
         steps = [_choose_step(choose, changes) for _ in range(count + 2 * (shape == "ask"))]
-        if features.get("revises") and choose.random() < 0.7:
+        if features.get("revises") and number % 3 != 0:
             features["model"] = True
             steps[:0] = [_choose_step(choose, (), ("object",)) for _ in range(choose.randint(1, 2))]
         yield Plan(seed, number, shape, features, initial, tuple(steps), short)
