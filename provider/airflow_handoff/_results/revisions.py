@@ -61,7 +61,7 @@ class Reviser:
 
         drafts = RoundDrafts(runner, state.round + 1)
         for draft in drafts.read_drafts() if state.try_number > 1 or runner.past_events else ():
-            if draft.key == key and (restored := self._restore_draft(drafts, draft, show_draft)):
+            if draft.key == key and (restored := self._restore_draft(drafts, draft, show_draft, state)):
                 return restored
         revision = self._call_revise(state, verdict.vote.comment, review)
         next_round = runner.start_round(state, verdict, revision)
@@ -84,11 +84,15 @@ class Reviser:
             task.body = masked_body
 
     def _restore_draft(
-        self, drafts: RoundDrafts, draft: Draft, show_draft: Callable[[Draft], RequestState]
+        self,
+        drafts: RoundDrafts,
+        draft: Draft,
+        show_draft: Callable[[Draft], RequestState],
+        rejected: RequestState | None = None,
     ) -> RequestState | None:
         """Return the request that shows a stored draft, unless that differs from what users saw."""
         try:
-            with self._undo_on_error():
+            with self._undo_on_error(rejected):
                 state = show_draft(draft)
                 if not state.has_digest(draft.digest):
                     raise DraftUnavailable("its question has changed")
@@ -114,7 +118,7 @@ class Reviser:
         return fields
 
     @contextlib.contextmanager
-    def _undo_on_error(self) -> Iterator[None]:
+    def _undo_on_error(self, rejected: RequestState | None) -> Iterator[None]:
         """Put the rejected result back if a stored draft has replaced it, and then turns out unusable."""
         yield
 
@@ -192,11 +196,14 @@ class ResultReviser(Reviser):
         return {name: converted.get(name, value) for name, value in fields.items()}
 
     @contextlib.contextmanager
-    def _undo_on_error(self) -> Iterator[None]:
+    def _undo_on_error(self, rejected: RequestState | None) -> Iterator[None]:
         runner = self._runner
         extra_kwargs = runner.extra_kwargs
-        xcom_keys = (keys.XCom.PENDING_RESULT, keys.XCom.BEFORE)
-        stored_values = {key: self._held_result.read_stored_result(key) for key in xcom_keys}
+        read_xcom = self._held_result.read_stored_result
+        stored_values = {  # Airflow 3.1 logs a warning for a missing XCom.
+            keys.XCom.PENDING_RESULT: read_xcom() if rejected else None,
+            keys.XCom.BEFORE: read_xcom(keys.XCom.BEFORE) if rejected and rejected.files else None,
+        }
         try:
             yield
         except _DRAFT_ERRORS:
