@@ -180,10 +180,15 @@ class WireHandler(logging.Handler):
 
 
 def _write_to_stderr(data: bytes) -> None:
-    """Write a record after its level, without which the coordinator would log it as an error."""
-    line = data.decode("utf-8", "replace")
-    level = json.loads(line)["level"]
-    sys.stderr.write(f"{level.upper()} {line}")
+    """Write each line of a record after its level, without which the coordinator would log it as an error."""
+    fields = json.loads(data.decode("utf-8", "replace"))
+    level = fields.pop("level").upper()
+    text = f"{fields.pop('logger')}: {fields.pop('event')}"
+    for name in ("timestamp", "filename", "lineno"):
+        fields.pop(name, None)
+    if fields:
+        text += f" {json.dumps(fields)}"
+    sys.stderr.write("".join(f"{level} {line}\n" for line in text.splitlines()))
 
 
 def format_line(record: logging.LogRecord) -> bytes:
