@@ -94,10 +94,23 @@ def convert_form_to_params(form: object) -> dict[str, Any]:
         return dict(build_model_params(form))
     if isinstance(form, BaseModel):
         values = keys.rename_to_input_keys(type(form), to_form_value(form, "the form"))
-        return dict(build_model_params(type(form), values))
+        return _clear_secret_values(build_model_params(type(form), values), form)
     if isinstance(form, Mapping):
         return dict(form)
     raise InvalidQuestion(f'"form" must be a mapping of params or a pydantic model, got {form!r}.')
+
+
+def _clear_secret_values(params: Mapping[str, Param], instance: BaseModel) -> dict[str, Param]:
+    """Have the user enter each ``SecretStr`` that is not the default, because its dump is only asterisks."""
+    model = type(instance)
+    cleared = dict(params)
+    for name, field in model.model_fields.items():
+        value = getattr(instance, name, None)
+        key = keys.get_input_key(model, name)
+        is_own_secret = hasattr(value, "get_secret_value") and value and value != field.default
+        if is_own_secret and key in params and params[key].value == str(value):
+            cleared[key] = Param(description=params[key].description, **params[key].schema)
+    return cleared
 
 
 def build_model_params(

@@ -97,3 +97,13 @@ def test_a_model_that_airflow_can_pass_is_stored_as_its_dump(driver):
 
     model = submit_form(driver, "hitl_entry", published(Payment), {"creditLimit": 200, "amount": "-1.50"})
     assert comms.serialize_xcom(model) in driver.supervisor.xcoms.values()
+
+
+@pytest.mark.parametrize("default", [..., SecretStr("preset")])
+def test_the_secret_of_an_instance_must_be_entered(driver, default):
+    """Neither its asterisks nor the default of its class take its place."""
+    instance = published(create_model("Form", pin=(SecretStr, default)))(pin="initial")
+    with DAG("d"):
+        operator = task.hitl_entry(task_id="enter", form=instance)(lambda: None)().operator
+    assert not RequestState.from_kwargs(driver.start(operator).kwargs).question.form["pin"].has_default
+    assert submit_form(driver, "asking", instance, {"pin": "typed"}).pin == SecretStr("typed")
