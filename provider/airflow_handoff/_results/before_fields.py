@@ -55,10 +55,11 @@ class BeforeFields:
         types = display.infer_schema([before])
         real = _convert_to_json(before)
         # Mask it under its own names first, because an alias of the result may not sound like a secret.
-        shown = _adopt_aliases(secrets.redact_in_task(mask_passwords(real, types), not_secret), result)
+        shown = _match_result_fields(secrets.redact_in_task(mask_passwords(real, types), not_secret), result)
         shown = mask_passwords(shown, display.infer_schema([result]))
         shown = mask_passwords(shown, _build_declared_schema(result))
-        return cls(_adopt_aliases(real, result), secrets.redact_in_task(shown, not_secret), types)
+        shown = secrets.redact_in_task(_match_result_fields(shown, result), not_secret)
+        return cls(_match_result_fields(real, result), shown, types)
 
     @classmethod
     def from_xcom(cls, value: Mapping[str, Any]) -> BeforeFields:
@@ -130,20 +131,37 @@ def _sort_sets(json_value: Any, value: Any) -> Any:
     return json_value
 
 
-def _adopt_aliases(json_value: Any, result: Any) -> Any:
-    """Give each field the key that it has in the result. ``model_dump()`` does not use aliases."""
+def _match_result_fields(json_value: Any, result: Any) -> Any:
+    """Write the fields as the result's models do: under their alias, and without what they never release."""
+    if hasattr(result, "get_secret_value"):
+        return str(result)
     if isinstance(json_value, list) and isinstance(result, list | tuple) and result:
-        return [_adopt_aliases(item, result[0]) for item in json_value]
+        return [_match_result_fields(item, result[0]) for item in json_value]
     if not isinstance(json_value, dict):
         return json_value
     keys_by_name = keys.get_keys_by_name(result)
     fields = keys.get_field_values(result)
+    excluded_names = _list_excluded_names(result)
     renamed = {}
     for name, item in json_value.items():
+        if name in excluded_names:
+            continue
         alias = keys_by_name.get(name, name)
         key = name if alias in json_value else alias
-        renamed[key] = _adopt_aliases(item, fields.get(key))
+        renamed[key] = _match_result_fields(item, fields.get(key))
     return renamed
+
+
+def _list_excluded_names(result: Any) -> set[str]:
+    if not isinstance(result, BaseModel):
+        return set()
+    model = type(result)
+    names = [name for name, field in model.model_fields.items() if field.exclude]
+    return {
+        key
+        for name in names
+        for key in (name, keys.get_input_key(model, name), keys.get_json_key(model, name))
+    }
 
 
 def _drop_large_values(differences: Iterable[FieldDifference]) -> Iterator[FieldDifference]:

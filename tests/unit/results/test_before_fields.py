@@ -9,7 +9,7 @@ from decimal import Decimal
 
 import pytest
 from dev.harness import build_event
-from pydantic import BaseModel, Field
+from pydantic import BaseModel, Field, SecretStr
 from tests.unit.results.approvals import Approval
 
 from airflow_handoff.decorators import Question
@@ -32,6 +32,14 @@ class Account(BaseModel):
 
     host: str
     door_code: str = Field(alias="doorCode", json_schema_extra={"format": "password"})
+
+
+class Settings(BaseModel):
+    """Has two fields that it never releases."""
+
+    host: str
+    code: SecretStr
+    internal: str = Field("", exclude=True)
 
 
 def list_changes(approval):
@@ -86,6 +94,14 @@ def test_a_changed_secret_is_masked_and_marked(driver, before, new):
     """A dictionary is also masked by the password fields of the result."""
     approval = Approval(driver, Question(result=new, before=before), type(new))
     assert [change[2:] for change in list_changes(approval)] == [("***", "*** (changed)")]
+    assert "-4711" not in f"{approval.attachments} {approval.state}"
+
+
+def test_what_a_model_never_releases_is_left_out_of_before(driver):
+    """A dictionary from a file has those values."""
+    before = {"host": "a", "code": "old-4711", "internal": "old-4711"}
+    approval = Approval(driver, Question(result=Settings(host="b", code="new"), before=before), Settings)
+    assert list_changes(approval) == [("Host", "changed", "a", "b")]
     assert "-4711" not in f"{approval.attachments} {approval.state}"
 
 
