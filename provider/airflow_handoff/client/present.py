@@ -22,6 +22,7 @@ from airflow_handoff.hitl.fields import command_line
 from airflow_handoff.hitl.presentation import channels
 from airflow_handoff.hitl.presentation.markdown import render_text
 from airflow_handoff.hitl.presentation.prose import Prose
+from airflow_handoff.hitl.presentation.text_changes import MAX_SHORT_CHARS
 
 #: Rich's layout is too slow for longer tables.
 _MAX_WRAPPED_ROWS = 500
@@ -275,13 +276,21 @@ def _print_fields(request: Request) -> None:
             continue
         value = field.get("value")
         summary = f"  --set {name}=<{command_line.describe_input(field.get('schema'), value)}>"
-        if value not in (None, ""):
+        if _is_long_text_of_body(value, request):
+            summary += "  default as in the body"
+        elif value not in (None, ""):
             summary += f"  default {command_line.format_value(value)}"
         if field.get("description"):
             summary += f"  {field['description']}"
         click.echo(_sanitize_line(summary).rstrip())
     if table:
         _print_table_options(request, table["editable"])
+
+
+def _is_long_text_of_body(value: object, request: Request) -> bool:
+    if not isinstance(value, str) or len(value) <= MAX_SHORT_CHARS:
+        return False
+    return " ".join(value.split()) in " ".join((request.body or "").split())
 
 
 def _print_table_options(request: Request, editable: Sequence[str]) -> None:

@@ -47,13 +47,22 @@ def select_long_texts(old: object, new: object) -> tuple[str, str] | None:
         return None
     if max(len(str(old)), len(str(new))) <= MAX_SHORT_CHARS:
         return None
-    return _convert_to_text(old), _convert_to_text(new)
+    old_text = _convert_to_text(old)
+    new_text = _convert_to_text(new)
+    if old_text == new_text and old != new:  # An item can imitate the layout.
+        return json.dumps(old, ensure_ascii=False), json.dumps(new, ensure_ascii=False)
+    return old_text, new_text
 
 
 def _convert_to_text(value: object) -> str:
+    """Lay out a list or a dictionary so that the texts in it read as prose."""
     if isinstance(value, str):
         return value
-    return json.dumps(value, ensure_ascii=False, indent=1, sort_keys=True)
+    if isinstance(value, list) and value:
+        return "\n\n".join(f"\N{BULLET} {_convert_to_text(item)}" for item in value)
+    if isinstance(value, dict) and value:  # Databases reorder keys.
+        return "\n".join(f"{key}: {_convert_to_text(value[key])}" for key in sorted(value))
+    return json.dumps(value)
 
 
 def mark_changes(old: str, new: str) -> MarkedText:

@@ -9,7 +9,7 @@ from typing import NamedTuple
 _UNSPACED_SCRIPTS = r"\p{Han}\p{scx=Hiragana}\p{scx=Katakana}\p{Thai}\p{Lao}\p{Khmer}\p{Myanmar}\p{Tibetan}"
 _NUMBER = r"[0-9]+(?:[.,][0-9]+){1,4}"
 #: Each token includes the space before it, because separate spaces would match in unrelated sentences.
-_TOKEN = rf"(?V1) ?(?:{_NUMBER}|[a-zA-Z]++(?!\w)|[\w--[{_UNSPACED_SCRIPTS}]]+|\*\*\*|(?! )\X)| "
+_TOKEN = rf"(?V1) ?(?:{_NUMBER}|[a-zA-Z]++(?!\w)|[\w--[{_UNSPACED_SCRIPTS}]]+|\*{{3,}}|(?! )\X)| "
 #: The time grows with the product of the length and the edits, so texts with more count as rewritten.
 _MAX_EDITS = 5_000
 #: Texts also count as rewritten if less than this share of the shorter one is unchanged.

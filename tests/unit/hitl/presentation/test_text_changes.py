@@ -8,7 +8,7 @@ import random
 import pytest
 from dev.texts import LETTER, edit_words, write_report
 
-from airflow_handoff.hitl.presentation.text_changes import mark_changes, summarize_changes
+from airflow_handoff.hitl.presentation.text_changes import mark_changes, select_long_texts, summarize_changes
 from airflow_handoff.hitl.presentation.text_comparison import compare_texts
 from airflow_handoff.hitl.presentation.unified_diff import build_unified_diff, parse_hunks
 
@@ -111,3 +111,10 @@ def test_a_summary_quotes_the_change():
     """The beginning of both texts would be the same."""
     summary = summarize_changes(LETTER, LETTER.replace("20 EUR", "200 EUR"))
     assert summary == "“and refund 20 EUR to your” → “and refund 200 EUR to your”"
+
+
+def test_a_list_of_texts_is_compared_as_prose():
+    """An item cannot pass for two."""
+    assert select_long_texts([LETTER], [LETTER, "Thanks"]) == (f"• {LETTER}", f"• {LETTER}\n\n• Thanks")
+    old, new = select_long_texts([LETTER, "Thanks"], [f"{LETTER}\n\n• Thanks"])
+    assert old != new

@@ -84,6 +84,14 @@ def _detect_encoding(data: bytes) -> str:
     return "utf-8-sig"
 
 
+def _drop_blank_lines(old: str, new: str) -> tuple[str, str]:
+    """Remove the blank lines with which the context of a hunk begins, because they would be spelled out."""
+    blank_lines = old.removesuffix(old.lstrip("\r\n"))
+    if new.startswith(blank_lines):
+        return old.removeprefix(blank_lines), new.removeprefix(blank_lines)
+    return old, new
+
+
 def _add_text_preview(preview: Preview, data: bytes) -> Preview:
     name = preview.file.name.lower()
     try:
@@ -93,7 +101,7 @@ def _add_text_preview(preview: Preview, data: bytes) -> Preview:
     if not text or "\0" in text or _DOCUMENT_START.match(text) or name.endswith((".svg", ".html", ".htm")):
         return preview
     if name == DIFF_FILE_NAME and len(text) <= _MAX_COMPARED_CHARS:
-        preview = preview._replace(hunks=parse_hunks(text))
+        preview = preview._replace(hunks=[_drop_blank_lines(*hunk) for hunk in parse_hunks(text)])
     is_diff = name.endswith((".diff", ".patch"))
     excerpt = text[:_MAX_TEXT_CHARS]
     if not is_diff:  # In a diff, a line ending may be the only change.
