@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from datetime import date
 from decimal import Decimal
 from random import Random
@@ -112,6 +113,7 @@ def test_a_rejection_that_was_made_final_stays_final_in_a_retry(airflow, channel
     run.open(*visitor).press("Request changes")
     page = run.open(*visitor)
     assert not page.can_press("Request changes")
+    assert not re.search("(You|ada) rejected", page.text)
     page.press("Reject")
     body = {"approved": False, "final": True}
     assert airflow.call("bob", "POST", f"{run.api}/approve/review", json=body).is_success
@@ -252,3 +254,28 @@ def test_a_task_without_revise_keeps_no_draft_and_needs_no_flag(airflow, monkeyp
     assert run.call("bob", "POST", f"{run.api}/approve/review", approved=False, final=True).is_success
     assert (calls, run.xcom("handoff")["outcome"]) == ([], "rejected")
     assert "final" not in airflow.read_audit_log(run.dag_id) + str(run.xcom("handoff"))
+
+
+@pytest.mark.full
+def test_the_changes_of_a_round_name_what_the_comparison_cannot_show(airflow):
+    secret = "made-up-in-a-body"
+
+    def build(text):
+        body = f"Log in with {secret}" if text == "Draft 1" else "Log in"
+        return Question(result={"days": "three", "api_key": text}, body=body)
+
+    run = Rounds(airflow, build, edit=["days"], pre_execute=lambda context: mask_secret(secret))
+    run.request_changes("ada", days="ten")
+    changes = run.open("bob").text.partition("Changes since round 1")[2].partition("Timeline")[0]
+    assert "Days: three → ten" in changes
+    assert "Masked values are not compared" in changes
+    assert secret not in changes
+
+
+@pytest.mark.full
+def test_a_rejection_that_is_made_final_keeps_its_comment(airflow):
+    run = Rounds(airflow, required_rejections=2)
+    run.request_changes("ada", comment="Too long")
+    run.open("ada").press("Reject")
+    run.request_changes("bob", comment="Too formal")
+    assert [comment.text for comment in run.reviews[0].comments] == ["Too long", "Too formal"]

@@ -52,7 +52,8 @@ class Reviser:
             review = Review(result, state.question.filled_in(edits), list_comments(state, verdict.votes))
             verdict = _record_passed_edits(state, verdict, edits)
         shown_result = state.result.value if state.result else None
-        state = transitions.record_previous_draft(state, get_description(state), shown_result)
+        masked_body = secrets.redact_in_task(get_description(state))
+        state = transitions.record_previous_draft(state, masked_body, shown_result)
 
         def show_draft(draft: Draft) -> RequestState:
             fields = draft.load_fields()

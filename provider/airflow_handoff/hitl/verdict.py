@@ -239,6 +239,7 @@ def _count_vote(state: RequestState, rules: Rules, vote: Vote, now: datetime) ->
     if refusal := _refuse_repeated_vote(state, vote):
         return refusal
     replaced_vote = state.find_vote(vote.counts_for)
+    vote = _keep_comment_of_rejection(vote, replaced_vote)
     other_votes = [
         other for other in state.votes if other is not replaced_vote and not _replaces_vote(vote, other)
     ]
@@ -260,6 +261,13 @@ def _count_vote(state: RequestState, rules: Rules, vote: Vote, now: datetime) ->
     if vote.changed or retained_votes != other_votes:
         return Corrected(vote, votes)
     return Counted(vote, votes)
+
+
+def _keep_comment_of_rejection(vote: Vote, replaced_vote: Vote | None) -> Vote:
+    """A voter who only makes their rejection final need not repeat its comment."""
+    if vote.final and not vote.comment and replaced_vote and not replaced_vote.approved:
+        return vote.model_copy(update={"comment": replaced_vote.comment})
+    return vote
 
 
 def _still_counts(vote: Vote, *, new_approval: Vote) -> bool:

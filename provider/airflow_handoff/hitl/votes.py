@@ -89,12 +89,12 @@ def describe_cast_votes(
 
     :param secret_fields: The fields whose corrections are named without their values.
     """
-    if not with_changes:
-        return ", ".join(f"{name_voter(vote)} {vote.verb}" for vote in state.votes)
-    return ", ".join(
-        f"{name_voter(vote)} {vote.verb}{_describe_changes(state, vote, secret_fields)}"
-        for vote in state.votes
-    )
+    phrases = []
+    for vote in state.votes:
+        verb = choose_verb(vote, offers_final_rejection=state.offers_final_rejection)
+        changes = _describe_changes(state, vote, secret_fields) if with_changes else ""
+        phrases.append(f"{name_voter(vote)} {verb}{changes}")
+    return ", ".join(phrases)
 
 
 def describe_tally(state: RequestState, secret_fields: Collection[str]) -> str:
@@ -164,6 +164,12 @@ def map_awaited_users(state: RequestState, now: datetime) -> dict[Respondent, Re
     return useful_users or awaited_users
 
 
+def choose_verb(vote: Vote, *, offers_final_rejection: bool) -> str:
+    """Return what a voter has done, in the past tense."""
+    requests_changes = offers_final_rejection and not (vote.approved or vote.final)
+    return "requested changes" if requests_changes else vote.verb
+
+
 def describe_vote_to_voter(
     state: RequestState, user: Respondent, *, has_checklist: bool = False
 ) -> str | None:
@@ -174,9 +180,7 @@ def describe_vote_to_voter(
     vote = state.find_vote(user)
     if vote is None or state.policy is None:
         return None
-    verb: str = vote.verb
-    if state.offers_final_rejection and not (vote.approved or vote.final):
-        verb = "requested changes"
+    verb = choose_verb(vote, offers_final_rejection=state.offers_final_rejection)
     action = f"{name_voter(vote)} {verb}"
     if vote.respondent and vote.respondent.is_same_as(user):
         action = f"you {verb}"

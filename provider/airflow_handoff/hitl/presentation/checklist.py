@@ -11,7 +11,7 @@ from airflow_handoff.hitl.policy import GroupRule, Rules, fill_slots, needed_app
 from airflow_handoff.hitl.presentation.text import humanize_name
 from airflow_handoff.hitl.question import APPROVE, Respondent, Vote
 from airflow_handoff.hitl.seating import list_absent_delegators, list_seated_users, seat_votes
-from airflow_handoff.hitl.votes import can_only_reject, count_filled_slots, name_voter
+from airflow_handoff.hitl.votes import can_only_reject, choose_verb, count_filled_slots, name_voter
 
 #: Returns what a channel calls the user with this name, such as a full name or ``you``.
 NameFormatter = Callable[[str], str]
@@ -68,6 +68,7 @@ class Checklist(NamedTuple):
     is_everyone_required: bool = False
     rejections: tuple[Vote, ...] = ()
     required_rejections: int = 1
+    offers_final_rejection: bool = False
 
     @property
     def filled(self) -> int:
@@ -96,6 +97,8 @@ def build_checklist(
     delegator_by_user: Mapping[Respondent, Respondent | None],
     level: int,
     list_delegators: Callable[[Respondent], tuple[Respondent, ...]] = lambda _: (),
+    *,
+    offers_final_rejection: bool = False,
 ) -> Checklist:
     """Assign the approvals and the awaited users to the requirements of *rules*.
 
@@ -119,6 +122,7 @@ def build_checklist(
         is_everyone_required=is_restricted and has_no_spare_user and not (rules.groups or will_add_users),
         rejections=rejections,
         required_rejections=rules.required_rejections,
+        offers_final_rejection=offers_final_rejection,
     )
 
 
@@ -246,7 +250,7 @@ def summarize_checklist(checklist: Checklist, format_name: NameFormatter = str) 
     else:
         text = _summarize_pool(checklist.lines[0], format_name)
     if checklist.rejections:
-        return f"{text.removesuffix('.')}. {describe_votes(checklist.rejections, format_name)}"
+        return f"{text.removesuffix('.')}. {_describe_rejections(checklist, format_name)}"
     return text
 
 
@@ -350,8 +354,9 @@ def list_checklist_items(checklist: Checklist, format_name: NameFormatter = str)
     else:
         items = [_describe_line(checklist, line, format_name) for line in checklist.lines]
     if rejections := checklist.rejections:
-        label = f"Rejections {len(rejections)} of {checklist.required_rejections}"
-        items.append(Item("rejected", label, describe_votes(rejections, format_name)))
+        noun = "Against" if checklist.offers_final_rejection else "Rejections"
+        label = f"{noun} {len(rejections)} of {checklist.required_rejections}"
+        items.append(Item("rejected", label, _describe_rejections(checklist, format_name)))
     return items
 
 
@@ -374,10 +379,18 @@ def _describe_line(checklist: Checklist, line: Line, format_name: NameFormatter)
     return Item("pending" if line.missing else "approved", label, " ".join(sentences), folded_names)
 
 
-def describe_votes(votes: Sequence[Vote], format_name: NameFormatter = str) -> str:
+def _describe_rejections(checklist: Checklist, format_name: NameFormatter) -> str:
+    votes_by_verb: dict[str, list[Vote]] = {}
+    for vote in checklist.rejections:
+        verb = choose_verb(vote, offers_final_rejection=checklist.offers_final_rejection)
+        votes_by_verb.setdefault(verb, []).append(vote)
+    return " ".join(describe_votes(votes, format_name, verb) for verb, votes in votes_by_verb.items())
+
+
+def describe_votes(votes: Sequence[Vote], format_name: NameFormatter = str, verb: str = "approved") -> str:
     """Return a sentence for votes that agree, such as ``bob and carl (for ada) approved.``"""
     names = join_with_and([name_voter(vote, format_name, in_list=len(votes) > 1) for vote in votes])
-    return capitalize_you(f"{names} {votes[0].verb}.")
+    return capitalize_you(f"{names} {verb}.")
 
 
 def capitalize_you(sentence: str) -> str:

@@ -261,4 +261,11 @@ def _build_pending_checklist(
         rules = Rules(first=rules.first, levels=rules.levels)
     level = compute_escalation_level(state, now)
     list_delegators = functools.partial(list_group_delegators, state, now=now)
-    return build_checklist(rules, state.votes, map_awaited_users(state, now), level, list_delegators)
+    return build_checklist(
+        rules,
+        state.votes,
+        map_awaited_users(state, now),
+        level,
+        list_delegators,
+        offers_final_rejection=state.offers_final_rejection,
+    )

@@ -35,10 +35,16 @@ def describe_actions(state: RequestState | None) -> str:
     required = state.policy.required_rejections
     if required == 1:
         return f"{request_changes}. “Reject” ends the review."
-    return (
+    sentences = (
         f"{request_changes} once {required} reviewers have requested changes or rejected. "
         f"“Reject” ends the review once {required} have rejected."
     )
+    if state.question.assigned_users:
+        sentences += (
+            f" If all assignees have voted, with too few approvals and fewer than {required} of these, the "
+            "review ends as rejected."
+        )
+    return sentences
 
 
 def describe_passed_edits(state: RequestState, *, is_deciding: bool) -> str:

@@ -5,14 +5,16 @@ from __future__ import annotations
 import json
 from typing import Any, NamedTuple
 
+from airflow_handoff.compat.masking import MASK
 from airflow_handoff.hitl.fields import Formats
+from airflow_handoff.hitl.fields.display import Change, format_changes
 from airflow_handoff.hitl.presentation import rounds
 from airflow_handoff.hitl.presentation.field_changes import FieldChange, list_field_changes
 from airflow_handoff.hitl.presentation.result import get_description
 from airflow_handoff.hitl.question import REJECT, drop_comment
 from airflow_handoff.hitl.rounds import ReviewComment, list_comments
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.votes import count_votes
+from airflow_handoff.hitl.votes import count_votes, list_current_votes
 from airflow_handoff.server.services.users.access import Access
 
 
@@ -20,11 +22,13 @@ class RoundChanges(NamedTuple):
     """How a draft differs from that of the previous round.
 
     :param comments: Those of the rejections that asked for it.
+    :param edits: What the last of them passed on to ``revise``, which may have ignored it, with the author.
     :param texts: The old and the new body or text result, if they differ.
     :param note: What is not compared, or that nothing has changed.
     """
 
     comments: list[ReviewComment]
+    edits: list[tuple[str, Change]]
     texts: list[tuple[str, str]]
     fields: list[FieldChange]
     note: str
@@ -56,7 +60,21 @@ def compare_with_previous_round(state: RequestState, formats: Formats) -> RoundC
     texts = [(old, new) for old, new in texts if old != new]
     if not (texts or fields or note):
         note = f"The {'result' if result else 'text'} looks the same as before."
-    return RoundChanges(comments, texts, fields, note)
+    if MASK in (revisions.previous_result or ""):
+        note = f"{note} Masked values are not compared.".lstrip()
+    return RoundChanges(comments, _list_passed_edits(state, formats), texts, fields, note)
+
+
+def _list_passed_edits(state: RequestState, formats: Formats) -> list[tuple[str, Change]]:
+    """Describe the edits in the last vote of the previous round. The task has masked them."""
+    current_votes = list_current_votes(state)
+    vote = next((vote for vote in reversed(state.earlier) if vote not in current_votes), None)
+    if vote is None or vote.approved or vote.respondent is None:
+        return []
+    old_values = {name: old for name, (old, _) in vote.changed.items()}
+    new_values = {name: new for name, (_, new) in vote.changed.items()}
+    changes = format_changes(state.question.form, old_values, new_values, formats)
+    return [(vote.respondent.name, change) for change in changes]
 
 
 def _split_result(shown_json: str) -> dict[str, Any]:
