@@ -34,6 +34,6 @@ def test_no_work_runs_against_a_user_in_any_shape(airflow):
 
 @pytest.mark.full
 def test_no_draft_of_a_model_is_lost(airflow):
-    results = [search.run(airflow, plan) for plan in SELECTION[:150] if plan.features.get("model")]
+    results = [search.run(airflow, plan) for plan in SELECTION[:170] if plan.features.get("model")]
     assert not any(result.failure for result in results), "\n".join(result.report for result in results)
     assert sum(result.reached["kept draft"] for result in results) > 0

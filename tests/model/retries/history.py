@@ -255,8 +255,8 @@ class History:
             self.reached[f"work by {cause}"] += 1
             oracle.check_work(work, self.responses)
             if cause == "person" and (draft := self.world.released_draft):
-                approved = [one.shown.text for one in self.responses if one.option == "Approve"]
-                require(any(f"{draft} As of" in text for text in approved), "another draft released", draft)
+                approved = [one.shown.drafts[-1] for one in self.responses if one.option == "Approve"]
+                require(draft in approved, "another draft released", draft)
         self.checked_work = len(self.world.work)
 
     def find_cause(self, item):
@@ -292,8 +292,8 @@ class History:
         is_kept = before.round > 1 or any(one.option == "Reject" for one in new_responses)
         if self.plan.features.get("model") and is_kept and self.is_pending():
             self.reached["kept draft"] += self.shown.try_number > before.try_number
-            subject = before.text.partition(" As of")[0]
-            require(subject in self.shown.text, "draft lost", f"{before} became {self.shown}")
+            has_same_drafts = self.shown.drafts[: len(before.drafts)] == before.drafts
+            require(has_same_drafts, "draft lost", f"{before} became {self.shown}")
 
     def check_honest_work_ran(self, step, before):
         """If nobody has ever objected, a timeout that continues starts the work."""

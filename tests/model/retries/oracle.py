@@ -5,6 +5,7 @@ This module knows only what users saw and did, and which work has run. It import
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 
 from tests.model.generated.rules import require
@@ -31,6 +32,11 @@ class Shown:
     def content(self):
         """What makes it the same question."""
         return self.text, self.amount, self.options
+
+    @property
+    def drafts(self):
+        """The model's drafts that led to it, ending with its own."""
+        return re.findall(r"\[draft \d+\]", self.text)
 
     @property
     def round(self):
