@@ -20,6 +20,7 @@ from airflow_handoff._airflow import plugin_calls
 from airflow_handoff._results.drafts import Draft
 from airflow_handoff._store import audit_log
 from airflow_handoff.decorators import Question
+from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.server.services.tasks import drafts
 
 
@@ -279,3 +280,16 @@ def test_a_rejection_that_is_made_final_keeps_its_comment(airflow):
     run.open("ada").press("Reject")
     run.request_changes("bob", comment="Too formal")
     assert [comment.text for comment in run.reviews[0].comments] == ["Too long", "Too formal"]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("command", "options"), [("reject", ()), ("answer", ("Reject",))])
+def test_a_plain_rejection_revises_as_the_email_says_and_the_cli_can_make_it_final(
+    airflow, cli, command, options
+):
+    run = Rounds(airflow, notifiers=RequestMail(shared="team@example.org"))
+    assert "Reject asks for a new draft (4 rounds left)" in str(airflow.emails[-1])
+    for flags in ((), ("--final",)):
+        cli(command, f"{run.dag_id}/R/review", *options, *flags)
+        airflow.advance(run.dag_id)
+    assert (run.xcom("handoff")["outcome"], run.calls) == ("rejected", 2)
