@@ -293,3 +293,13 @@ def test_a_plain_rejection_revises_as_the_email_says_and_the_cli_can_make_it_fin
         cli(command, f"{run.dag_id}/R/review", *options, *flags)
         airflow.advance(run.dag_id)
     assert (run.xcom("handoff")["outcome"], run.calls) == ("rejected", 2)
+
+
+@pytest.mark.full
+def test_the_last_voter_is_told_that_no_new_round_can_start(airflow):
+    run = Rounds(airflow, assigned_users=["ada", "bob"], required_approvals=2, required_rejections=2)
+    assert "both end the review" not in run.open("bob").text
+    run.approve("ada")
+    assert "both end the review" in run.open("bob").text
+    run.request_changes("bob")
+    assert (run.xcom("handoff")["outcome"], run.calls) == ("rejected", 1)

@@ -120,7 +120,8 @@ def test_airflows_tab_has_a_link_and_the_rows_but_no_json(airflow):
     run.answer("review", "Approve", excluded_rows={"N0": "Paid"})
     detail = airflow.call("bob", "GET", path, headers={"sec-fetch-site": "same-origin"}).json()
     assert detail["params"] == {}
-    _checklist, _sums, link, *_ = detail["body"].split("\n\n")
+    _checklist, corrections, _sums, link, *_ = detail["body"].split("\n\n")
+    assert "corrected the table" in corrections
     assert link.startswith("[Review and correct the rows]")
     assert not re.search(r"SHA-256|\.json|Rows:", detail["body"])
     run.answer("review", "Approve", user="bob")

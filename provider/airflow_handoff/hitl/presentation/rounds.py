@@ -23,8 +23,11 @@ def describe_plain_rejection(state: RequestState | None) -> str:
     return sentence
 
 
-def describe_actions(state: RequestState | None) -> str:
-    """Explain the buttons of the request page that do not approve."""
+def describe_actions(state: RequestState | None, *, is_last_voter: bool = False) -> str:
+    """Explain the buttons of the request page that do not approve.
+
+    :param is_last_voter: Whether every other assignee has voted, and too few of them against the draft.
+    """
     if state is None or state.policy is None or state.policy.max_rounds == 1:
         return ""
     if not state.rounds_left:
@@ -33,18 +36,17 @@ def describe_actions(state: RequestState | None) -> str:
         return describe_plain_rejection(state)
     request_changes = f"“Request changes” {_describe_next_draft(state)}"
     required = state.policy.required_rejections
+    if is_last_voter:
+        return (
+            "“Request changes” and “Reject” both end the review, because you are the last to vote and a new "
+            f"draft needs {required} votes against this one."
+        )
     if required == 1:
         return f"{request_changes}. “Reject” ends the review."
-    sentences = (
+    return (
         f"{request_changes} once {required} reviewers have requested changes or rejected. "
         f"“Reject” ends the review once {required} have rejected."
     )
-    if state.question.assigned_users:
-        sentences += (
-            f" If all assignees have voted, with too few approvals and fewer than {required} of these, the "
-            "review ends as rejected."
-        )
-    return sentences
 
 
 def describe_passed_edits(state: RequestState, *, is_deciding: bool) -> str:

@@ -7,14 +7,14 @@ from typing import Any, NamedTuple
 
 from airflow_handoff.compat.masking import MASK
 from airflow_handoff.hitl.fields import Formats
-from airflow_handoff.hitl.fields.display import Change, format_changes
+from airflow_handoff.hitl.fields.display import Change, format_changes, get_default_values
 from airflow_handoff.hitl.presentation import rounds
 from airflow_handoff.hitl.presentation.field_changes import FieldChange, list_field_changes
 from airflow_handoff.hitl.presentation.result import get_description
-from airflow_handoff.hitl.question import REJECT, drop_comment
+from airflow_handoff.hitl.question import REJECT, Vote, drop_comment
 from airflow_handoff.hitl.rounds import ReviewComment, list_comments
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.votes import count_votes, list_current_votes
+from airflow_handoff.hitl.votes import count_votes, have_all_voted, list_current_votes
 from airflow_handoff.server.services.users.access import Access
 
 
@@ -66,13 +66,14 @@ def compare_with_previous_round(state: RequestState, formats: Formats) -> RoundC
 
 
 def _list_passed_edits(state: RequestState, formats: Formats) -> list[tuple[str, Change]]:
-    """Describe the edits in the last vote of the previous round. The task has masked them."""
+    """Describe the masked edits of the previous round's last vote, unless the draft has exactly those."""
     current_votes = list_current_votes(state)
     vote = next((vote for vote in reversed(state.earlier) if vote not in current_votes), None)
     if vote is None or vote.approved or vote.respondent is None:
         return []
     old_values = {name: old for name, (old, _) in vote.changed.items()}
-    new_values = {name: new for name, (_, new) in vote.changed.items()}
+    draft = get_default_values(state.question.form)
+    new_values = {name: new for name, (_, new) in vote.changed.items() if new != draft.get(name)}
     changes = format_changes(state.question.form, old_values, new_values, formats)
     return [(vote.respondent.name, change) for change in changes]
 
@@ -95,7 +96,12 @@ def build_actions(access: Access) -> dict[str, Any]:
     own_vote = state.find_vote(access.respondent)
     has_requested_changes = own_vote is not None and not (own_vote.approved or own_vote.final)
     content["may_finalize"] = access.denial is None and has_requested_changes
-    if drop_comment(state.question.form) and REJECT not in access.closed_options:
-        is_deciding = count_votes(state.votes, "rejected") + 1 >= state.policy.required_rejections
+    if REJECT in access.closed_options:
+        return content
+    is_deciding = count_votes(state.votes, "rejected") + 1 >= state.policy.required_rejections
+    rejection = Vote(chosen_options=(REJECT,), respondent=access.respondent)
+    if not is_deciding and have_all_voted(state.policy, (*state.votes, rejection), state.level):
+        content["round_actions"] = rounds.describe_actions(state, is_last_voter=True)
+    if drop_comment(state.question.form):
         content["passed_edits"] = rounds.describe_passed_edits(state, is_deciding=is_deciding)
     return content
