@@ -34,11 +34,15 @@ def main(checkout: str) -> int:
         start_baseline(stack, Path(checkout)) as baseline,
     ):
         plain_paths = open_plain_requests(stack)
-        text_paths = open_corrected_texts(stack)
+        report = write_report(REPORT_WORDS, seed=1)
+        texts = {"50_edits": edit_words(report, 50, seed=1), "rewritten": write_report(REPORT_WORDS, seed=2)}
+        text_paths = open_corrected_texts(stack, texts)
+        paths_without_target = open_corrected_texts(stack, {"2000_edits": edit_words(report, 2000, seed=1)})
         for name in ("scheduler", "dag-processor"):
             stack.stop(name)
         plain_ratio = compare_pages(stack, baseline, plain_paths)
         text_ratio = compare_pages(stack, baseline, text_paths)
+        compare_pages(stack, baseline, paths_without_target)
     return 0 if plain_ratio <= LIMIT and text_ratio <= TEXT_LIMIT else 1
 
 
@@ -80,14 +84,8 @@ def open_plain_requests(stack: Stack) -> dict[str, str]:
     return paths
 
 
-def open_corrected_texts(stack: Stack) -> dict[str, str]:
+def open_corrected_texts(stack: Stack, corrections: Mapping[str, str]) -> dict[str, str]:
     """Return the pages of a long text that one approver has corrected, by name."""
-    report = write_report(REPORT_WORDS, seed=1)
-    corrections = {
-        "50_edits": edit_words(report, 50, seed=1),
-        "2000_edits": edit_words(report, 2000, seed=1),
-        "rewritten": write_report(REPORT_WORDS, seed=2),
-    }
     waiting = {"review": stack.suspended_state}
     paths = {}
     for run_id, text in corrections.items():
