@@ -114,6 +114,7 @@ def parse_claims(text, option):
     """Return the named tasks that an option continues with and skips, and whether it fails the task."""
     subjects = ("Afterwards", "Either answer", "Once this is decided", option, f"“{option}”")
     subjects += (f"If this is {'approved' if option == 'Approve' else 'rejected'}",)
+    text = re.sub(r"“Reject” ends the review[^.]*\. ", "", text)  # A later sentence says what follows.
     previous = []
     for sentence in re.split(r"(?<=\.) ", text):
         sentence, _, survivors = sentence.partition(", but ")
