@@ -473,8 +473,18 @@ def test_documented_codes_exist():
         ("start_check", ["start-check"]),
         ("guard_partial_clears", ["partial-clears"]),
         ("guard_mark_success", ["mark-success"]),
-        ("guard_airflow_api", ["answer-endpoint", "mark-success"]),
-        ("guards", ["answer-endpoint", "mark-success", "partial-clears", "protected-records", "start-check"]),
+        ("guard_airflow_api", ["answer-endpoint", "mark-success", "stale-tabs"]),
+        (
+            "guards",
+            [
+                "answer-endpoint",
+                "mark-success",
+                "partial-clears",
+                "protected-records",
+                "start-check",
+                "stale-tabs",
+            ],
+        ),
     ],
 )
 def test_disabled_guard_is_a_warning(monkeypatch, setting, subjects):

@@ -591,6 +591,7 @@ def test_environment(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     seen = next(one for one in result.log if one["event"] == "env")["env"]
     allowed = {"PATH", "HOME", "LANG", "TZ", "TMPDIR", "MINE", "AWS_REGION", "LC_TIME", "LC_CTYPE"}
     allowed |= {"HANDOFF_TREE", "NODE_EXTRA_CA_CERTS", "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH"}
+    allowed |= {"RUST_BACKTRACE", "RUST_LIB_BACKTRACE"}
     allowed |= {"SSL_CERT_FILE", "SSL_CERT_DIR", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"}
     allowed |= {
         "AIRFLOW__API__BASE_URL",
