@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import random
 from datetime import timedelta
+from random import randint
 
 from airflow.sdk import Context, dag
 
@@ -17,7 +17,7 @@ def write_reply(prompt: str) -> str:
     from pydantic_ai.models.test import TestModel
 
     # The test model needs no API key. Replace it with the name of your model.
-    days = random.randint(2, 30)
+    days = randint(2, 30)
     model = TestModel(custom_output_text=f"We are sorry about your parcel. Expect a refund in {days} days.")
     return Agent(model, instructions="Write a short reply to the customer.").run_sync(prompt).output
 

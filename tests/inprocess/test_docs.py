@@ -226,9 +226,10 @@ def test_automatic_approval_example(human, tmp_path):
 
 def test_llm_review_example(human: Human, tmp_path: Path) -> None:
     """The edited draft is sent."""
+    pytest.importorskip("pydantic_ai")
     (path := tmp_path / "reply.py").write_text(dags_of("hitl/ai-agents.md")[0])
-    human.will("review", "Approve", by="ada", form={"reply": "Refunded."})
-    human.will("review", "Approve", by="bob")
+    human.will("reply", "Approve", by="ada", form={"value": "Refunded."})
+    human.will("reply", "Approve", by="bob")
     assert human.run(path).xcom("send") == "Refunded."
 
 
