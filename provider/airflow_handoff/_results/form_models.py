@@ -65,7 +65,7 @@ def prepare_returned_forms(value: Any, forms: Sequence[FilledForm]) -> Any:
 
 
 def _drop_untouched_secrets(model_class: type[BaseModel], values: Mapping[str, Any]) -> dict[str, Any]:
-    """Let the default of a ``SecretStr`` apply, because the form has only its asterisks."""
+    """Use the default of a ``SecretStr``, because the form has only its asterisks."""
     remaining = dict(values)
     for name, field in model_class.model_fields.items():
         key = keys.get_input_key(model_class, name)

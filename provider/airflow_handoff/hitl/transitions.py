@@ -105,7 +105,7 @@ def adopt_revised_result(state: RequestState, revised: RequestState, question: Q
 
 
 def announce_revisions(state: RequestState, *, takes_review: bool) -> RequestState:
-    """Tell the API server what this task can do with a rejection."""
+    """Record for the API server what this task can do with a rejection."""
     revisions = (state.revisions or Revisions()).model_copy(update={"takes_review": takes_review})
     return state.model_copy(update={"revisions": revisions})
 

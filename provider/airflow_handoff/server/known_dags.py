@@ -1,4 +1,4 @@
-"""Tell which Dags may have approvals, so that an error in Handoff affects only those.
+"""Determine which Dags may have approvals, so that an error in Handoff affects only those.
 
 This module must load when the guards do not, so it imports none of Airflow's models.
 """

@@ -11,7 +11,7 @@ pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist
 
 
 def test_log_says_if_it_is_cut(stage, monkeypatch):
-    """A busy worker is still reading when its time is up."""
+    """A busy worker is still reading when the timeout expires."""
     source = "succeed()\nprint('end of output')"
     complete = stage.script(source).text
     assert ("end of output" in complete, "The log is cut" in complete) == (True, False)

@@ -1,4 +1,4 @@
-"""Tell users what a rejection does in a request that has ``revise``."""
+"""Describe what a rejection does in a request that has ``revise``."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def describe_actions(state: RequestState | None, *, is_last_voter: bool = False)
 
 
 def describe_passed_edits(state: RequestState, *, is_deciding: bool) -> str:
-    """Say which of a user's edits their request for changes passes on.
+    """Describe which of a user's edits their request for changes passes on.
 
     :param is_deciding: Whether their vote would start the next round.
     """
