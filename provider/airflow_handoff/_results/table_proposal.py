@@ -17,13 +17,15 @@ from airflow_handoff._results.options import ResultOptions, list_names
 from airflow_handoff._results.rows import Rows, Schemas
 from airflow_handoff._results.table import BEFORE_LABEL, RESULT_LABEL, ResultTable
 from airflow_handoff._results.values import is_frame
+from airflow_handoff.compat.masking import MASK
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.fields import resolve_schema_type
+from airflow_handoff.hitl.fields.base import to_text
 from airflow_handoff.hitl.fields.numbers import Number
 from airflow_handoff.hitl.files import MAX_TABLE_BYTES, MB, File
 from airflow_handoff.hitl.presentation.text import humanize_name
 from airflow_handoff.hitl.question import find_json_problems
-from airflow_handoff.hitl.state import ShownTable
+from airflow_handoff.hitl.state import LiteralAsterisks, ShownTable
 from airflow_handoff.hitl.tables.review import (
     CHANGES,
     EXCLUDED,
@@ -99,6 +101,7 @@ class TableProposal:
             released=files[table_files.PROPOSED].model_copy(update={"name": table_files.RELEASED}),
             rows=len(proposed),
             hidden=tuple(name for name in columns if name in hidden),
+            literal_asterisks=_find_literal_asterisks(table, proposed, hidden.intersection(editable)),
             sum_columns=_resolve_sum_columns(table, options, columns),
             sum_by=options.sum_by and _resolve_existing_column(table, options.sum_by, "sum_by", columns),
         )
@@ -182,6 +185,21 @@ def _find_hidden_columns(rows: Sequence[Row], shown_rows: Sequence[Row]) -> set[
         (row, shown_row) for row, shown_row in zip(rows, shown_rows, strict=True) if row != shown_row
     )
     return {name for row, shown_row in differing_pairs for name in row if row[name] != shown_row[name]}
+
+
+def _find_literal_asterisks(
+    table: ResultTable, proposed: Sequence[Row], columns: Collection[str]
+) -> LiteralAsterisks | None:
+    """Find the cells of *columns* that only look masked. The API server cannot tell, as it has no secrets."""
+    if not columns:
+        return None
+    shown_rows = index_rows(proposed, table.key_columns)
+    cells = []
+    for row, (key, shown_row) in zip(table.rows.json, shown_rows.items(), strict=True):
+        for name in sorted(columns):
+            if MASK in to_text(row.get(name)) and row[name] == shown_row[name]:
+                cells.append((key, name))
+    return LiteralAsterisks(cells=tuple(cells)) if cells else None
 
 
 def _check_keys(table: ResultTable, rows: Sequence[Row], shown_rows: Sequence[Row], label: str) -> None:

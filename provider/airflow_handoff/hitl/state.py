@@ -193,6 +193,22 @@ class CallbackSettings(_FrozenModel):
         return tuple(describe_schema_errors(FormField(name=PAYLOAD, schema=self.schema_), payload))
 
 
+class LiteralAsterisks(_FrozenModel):
+    """The editable cells whose ``***`` is text, although another cell of their column is masked.
+
+    :param cells: The row key and the column of each.
+    """
+
+    version: int = formats.LITERAL_ASTERISKS.version
+    cells: tuple[tuple[str, str], ...]
+
+    @model_validator(mode="before")
+    @classmethod
+    def _check_version(cls, value: Any) -> Any:
+        formats.LITERAL_ASTERISKS.check_version(value)
+        return value
+
+
 class ShownTable(_FrozenModel):
     """The table in a result. Its rows are files, each a JSON list of objects with secrets masked.
 
@@ -230,6 +246,7 @@ class ShownTable(_FrozenModel):
     preview: str = ""
     preview_rows: int = 0
     hidden: tuple[str, ...] = ()
+    literal_asterisks: LiteralAsterisks | None = None
     sum_columns: tuple[str, ...] | None = None
     sum_by: str | None = None
     sums: str | None = None

@@ -157,3 +157,21 @@ def test_a_changed_cell_cannot_keep_its_mask(driver):
         row_changes={"A": {"url": "sftp://pay:***@old-host", "card": "****-2"}, "B": {"url": "***"}}
     )
     assert [(row["url"], row["card"]) for row in approval.released] == [(url, "****-2"), ("***", "")]
+
+
+def test_asterisks_of_a_draft_are_text_although_another_row_has_a_secret(driver):
+    """A model writes them for emphasis in Markdown."""
+    def propose():
+        mask_secret(SECRET)
+        return [{"id": 1, "reply": f"***Your*** code: {SECRET}"}, {"id": 2, "reply": "***Sorry!*** 20 EUR"}]
+
+    with switch_process(create_process_state()):
+        approval = Approval(driver, propose, row_key="id", edit=True, required_approvals=2)
+    assert "hides a secret" in approval.approve("ada", row_changes={"1": {"reply": "Code: ***"}}).refusal
+    approval.approve("ada", row_changes={"2": {"reply": "***Sorry!*** 30 EUR"}})
+    approval.approve("bob", row_changes={"2": {"reply": "***Sorry!*** 40 EUR"}})
+    approval.approve("ada")
+    assert [row["reply"] for row in approval.released] == [
+        f"***Your*** code: {SECRET}",
+        "***Sorry!*** 40 EUR",
+    ]

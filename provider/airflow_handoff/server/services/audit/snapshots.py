@@ -125,7 +125,8 @@ def build_file_snapshot(table: ShownTable | None, attachments: Sequence[File]) -
     if attachments:
         snapshot.attachments = [to_stored_file(file) for file in attachments]
     if table:
-        table_fields = table.model_dump(mode="json", exclude={"preview", "preview_rows", "changes", "sums"})
+        omitted_fields = {"preview", "preview_rows", "changes", "sums", "literal_asterisks"}
+        table_fields = table.model_dump(mode="json", exclude=omitted_fields)
         snapshot.table = StoredTable.model_validate(table_fields)
     return snapshot
 
