@@ -16,7 +16,7 @@ from tests.model.scenarios import APPROVAL, QUORUM, RESULT_QUORUM, TIMEOUT
 from airflow_handoff._store.answers import is_sqlite
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.notifications.smtp import RequestMail
-from airflow_handoff.operators.hitl import ApprovalOperator, EscalationStep, Group
+from airflow_handoff.operators.hitl import ApprovalOperator, EscalationStep, Group, HITLOperator
 
 pytestmark = pytest.mark.full
 
@@ -199,6 +199,17 @@ def test_status_agrees_with_the_outcome(airflow, arguments, status):
     airflow.clock.shift(2 * TIMEOUT)
     run.advance()
     assert status in re.search(r'class="status \w+">([^<]*)', page(run))[1]
+
+
+@pytest.mark.parametrize(
+    ("default", "status"), [("Approve", "Approved by rule"), ("Hold", "Answered by rule")]
+)
+def test_page_and_history_agree_on_the_answer_of_a_rule(airflow, default, status):
+    question = {"subject": "Pay", "options": ["Approve", "Hold"], "defaults": default}
+    run = Payments(airflow, lambda: HITLOperator(task_id="ask", approve_if=True, **question))
+    (row,) = read_list_rows(run)
+    assert status in page(run)
+    assert status in row
 
 
 def test_an_answer_to_a_standard_operator_is_listed_once(airflow):

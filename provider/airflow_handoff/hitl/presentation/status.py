@@ -19,6 +19,8 @@ _OPTIONS_BY_OUTCOME = {
     "auto_approved": (APPROVE,),
     "rejected": (REJECT,),
 }
+#: The outcomes that do not imply which options were chosen.
+CHOICE_OUTCOMES = ("answered", "branched", "answered_by_rule")
 #: The label and the sentence of each ending that needs no further facts.
 _FIXED_TEXTS = {
     "superseded": ("Superseded", "This request was cancelled because a newer run was approved."),
@@ -105,6 +107,11 @@ class Ending(NamedTuple):
             return self.replies[-1].options
         return self.chosen_options
 
+    @property
+    def is_decision(self) -> bool:
+        """Whether a user, a rule or a timeout has chosen options, even if those are unknown."""
+        return bool(self.options) or self.outcome in CHOICE_OUTCOMES
+
 
 def list_replies(answers: Sequence[Answer]) -> tuple[Reply, ...]:
     """Convert the answers or votes that users have given."""
@@ -160,7 +167,7 @@ def describe_ending(ending: Ending, format_name: NameFormatter = str) -> Status:
             return Status("closed", f"This request could not be opened: {ending.note}", "Not opened")
         case "timed_out":
             return Status("closed", _describe_timeout(ending), "Timed out")
-    if ending.options or ending.outcome in ("answered", "branched", "answered_by_rule"):
+    if ending.is_decision:
         return _describe_decision(ending, format_name)
     label = capitalize_first(ending.outcome.replace("_", " "))
     return Status("closed", f"This request is no longer open. Outcome: {label}.", label)

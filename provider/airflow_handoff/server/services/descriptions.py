@@ -23,6 +23,7 @@ from airflow_handoff.hitl.verdict import Approved, Counted, Rejected
 from airflow_handoff.server.services.audit.requests import (
     RecordedRequest,
     TaskRequests,
+    build_recorded_ending,
     convert_voters,
     read_task_requests,
 )
@@ -206,13 +207,13 @@ def _list_recorded_replies(outcome: Outcome) -> tuple[Reply, ...]:
 def _convert_outcome(outcome: Outcome, replies: tuple[Reply, ...], row_options: Sequence[str] = ()) -> Ending:
     answer = outcome.get("answer")
     options = answer.get("chosen_options") if isinstance(answer, Mapping) else None
-    return Ending(
-        outcome["outcome"],
-        replies,
-        tuple(map(str, options or row_options)),
+    details = entries.Outcome(
+        outcome=outcome["outcome"],
+        chosen_options=list(map(str, options or ())),
         timedout=bool(outcome.get("timedout")),
-        note=str(outcome.get("explanation") or ""),
     )
+    ending = build_recorded_ending(details, replies, row_options)
+    return ending._replace(note=str(outcome.get("explanation") or ""))
 
 
 def _read_unasked_ending(request: StoredRequest, outcome: Outcome | None) -> Ending:

@@ -147,10 +147,7 @@ def _find_ending(recorded: RecordedRequest, stored: StoredRequest | None) -> End
         return intervention
     row = stored.record.row if stored else None
     if outcome := recorded.outcome:
-        recorded_ending = recorded.convert_outcome(outcome)
-        if row and outcome.timedout and not outcome.chosen_options:  # Earlier releases could omit them.
-            return recorded_ending._replace(chosen_options=row.chosen_options)
-        return recorded_ending
+        return recorded.convert_outcome(outcome, row.chosen_options if row else ())
     if stored and row:
         ending = read_description(stored).ending
         if row.responded_at and (ending is None or ending.outcome == "cleared"):

@@ -21,7 +21,7 @@ def iter_decisions(request: RecordedRequest) -> Iterator[EarlierDecision]:
     outcomes = request.filter_entries(entries.Outcome)
     for outcome in outcomes:
         ending = request.convert_outcome(outcome.details)
-        if ending.options or ending.outcome in ("answered", "branched", "answered_by_rule"):
+        if ending.is_decision:
             yield _build_decision(request, ending, outcome)
     # The task may have failed, or have been cleared, before it could process the deciding answer.
     for answer in request.filter_entries(entries.Answer)[-1:]:

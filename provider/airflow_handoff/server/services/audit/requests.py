@@ -26,7 +26,7 @@ from airflow_handoff._schema.entries import (
 from airflow_handoff._store import attempts, audit_log, history, records
 from airflow_handoff._store.audit_log import AnyLogEntry, D, LogEntry
 from airflow_handoff._store.records import RequestRecord, TaskKey
-from airflow_handoff.hitl.presentation.status import Ending, Reply
+from airflow_handoff.hitl.presentation.status import CHOICE_OUTCOMES, Ending, Reply
 from airflow_handoff.hitl.question import APPROVED_OUTCOMES
 
 
@@ -100,18 +100,15 @@ class RecordedRequest:
         """Return the entries of one kind."""
         return audit_log.filter_by_kind(self.entries, kind)
 
-    def convert_outcome(self, outcome: Outcome) -> Ending:
+    def convert_outcome(self, outcome: Outcome, row_options: Sequence[str] = ()) -> Ending:
         """Return one of its outcomes as an ending. Only the answers say for whom each user has voted."""
         delegators = {}
         for entry in self.filter_entries(Answer):
             answer = entry.details
             if answer.respondent:
                 delegators[answer.respondent.name] = answer.on_behalf_of.name if answer.on_behalf_of else None
-        voters = outcome.voters or ()
-        replies = convert_voters(voters, delegators)
-        defaults = tuple(outcome.chosen_options or ()) if outcome.timedout else ()
-        by = next((voter.name for voter in voters if not voter.options), "")  # A withdrawal
-        return Ending(str(outcome.outcome), replies, defaults, timedout=bool(outcome.timedout), by=by)
+        replies = convert_voters(outcome.voters or (), delegators)
+        return build_recorded_ending(outcome, replies, row_options)
 
 
 class TaskRequests(NamedTuple):
@@ -122,6 +119,17 @@ class TaskRequests(NamedTuple):
 
     current: RecordedRequest
     cleared: Sequence[RecordedRequest] = ()
+
+
+def build_recorded_ending(outcome: Outcome, replies: tuple[Reply, ...], row_options: Sequence[str]) -> Ending:
+    """Return the ending that a task has reported, whether it is read from the audit log or from XCom.
+
+    :param row_options: The options in the HITL row, for an outcome that was recorded without its options.
+    """
+    has_options = outcome.timedout or outcome.outcome in CHOICE_OUTCOMES
+    options = tuple(outcome.chosen_options or row_options) if has_options else ()
+    withdrawn_by = next((voter.name for voter in outcome.voters or () if not voter.options), "")
+    return Ending(str(outcome.outcome), replies, options, timedout=bool(outcome.timedout), by=withdrawn_by)
 
 
 def convert_voters(voters: Iterable[Voter], delegators: Mapping[str, str | None]) -> tuple[Reply, ...]:
