@@ -10,8 +10,7 @@ import sys
 from collections.abc import Collection
 from pathlib import Path
 
-import pytest
-from tests.tools import require_tools
+from tests.tools import require_tools, skip_or_fail
 
 from airflow_handoff._scaffold.starter import write_starter
 from airflow_handoff.sdk_path import python_sdk_path, sdk_sources
@@ -53,7 +52,7 @@ def extract_sdk(language: str, commit: str, parent: Path) -> Path:
     """Write the SDK of an earlier commit, and return its folder."""
     root = SOURCES.parents[1]
     if not (root / ".git").exists():
-        pytest.skip("The earlier SDKs are in the Git history")
+        skip_or_fail("The earlier SDKs are in the Git history")
     archive = subprocess.check_output(["git", "archive", commit, f"sdks/{language}"], cwd=root)
     subprocess.run(["tar", "-xm"], input=archive, cwd=parent, check=True)
     return parent / "sdks" / language
