@@ -25,6 +25,7 @@ from tests.model.history_pages import open_request_page, read_list_rows
 from tests.model.reviews import Review
 from tests.tiers import list_seeds
 
+from airflow_handoff._results import table_proposal
 from airflow_handoff._store import audit_log
 from airflow_handoff.compat.versions import get_airflow_version
 from airflow_handoff.decorators import Question, ask
@@ -98,6 +99,40 @@ def test_no_marker_leaks_in_a_generated_history(tools, configure, seed):
     request.take_steps(f"{opening} {first}", f"correct {second}", f"{ending} {third}")
     assert not request.list_leaks(), "\n".join(request.list_leaks())
     assert (request.url in str(request.run.paid)) == (ending != "reject")
+
+
+@pytest.mark.compat
+@pytest.mark.full
+@pytest.mark.parametrize("is_from_0_9", [False, True])
+def test_only_the_corrections_of_masked_cells_are_masked(airflow, monkeypatch, is_from_0_9):
+    """Release 0.9 has not recorded which cells of a column those are."""
+
+    def propose():
+        mask_secret("Zq7hunter22x")
+        return [{"id": "A", "reply": "Use Zq7hunter22x today"}, {"id": "B", "reply": "Refund 20 EUR"}]
+
+    if is_from_0_9:
+        monkeypatch.setattr(table_proposal, "_find_masked_cells", lambda *args: None)
+    run = Review(airflow, propose, row_key="id", edit=True, required_approvals=2)
+    replies = {"A": {"reply": "Use Zq7hunter22x tomorrow"}, "B": {"reply": "Refund 30 EUR"}}
+    run.approve("ada", row_changes=replies)
+    page = run.open("bob")
+    assert ("Zq7hunter22x tomorrow" in page.text, "Refund 30 EUR" in page.text) == (True, True)
+    page.press("Approve").press("Approve")
+    assert run.paid == [[{"id": key, **cells} for key, cells in replies.items()]]
+    recorded = {"A": {"reply": "***"}, "B": {"reply": "***" if is_from_0_9 else "Refund 30 EUR"}}
+    assert read_answers(run)[0]["params_input"]["row_changes"] == recorded
+    closed_text = run.open("rita").text
+    assert ("Zq7hunter22x" in closed_text, "Use *** tomorrow" in closed_text) == (False, True)
+    assert re.findall(r"Ada Example changed (\w)", closed_text) == ["A", "B"]
+
+
+@pytest.mark.full
+def test_a_secret_that_is_retyped_in_a_cell_stays_masked(tools):
+    request = MarkedRequest(tools, "retyped", "quorum")
+    request.take_steps("correct ada", "correct bob", "retry cleo")
+    assert not request.list_leaks(), "\n".join(request.list_leaks())
+    assert request.run.paid[0]["rows"][0]["url"] == f"{request.url}_of_bob"
 
 
 @pytest.mark.full

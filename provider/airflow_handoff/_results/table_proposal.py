@@ -17,15 +17,13 @@ from airflow_handoff._results.options import ResultOptions, list_names
 from airflow_handoff._results.rows import Rows, Schemas
 from airflow_handoff._results.table import BEFORE_LABEL, RESULT_LABEL, ResultTable
 from airflow_handoff._results.values import is_frame
-from airflow_handoff.compat.masking import MASK
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.fields import resolve_schema_type
-from airflow_handoff.hitl.fields.base import to_text
 from airflow_handoff.hitl.fields.numbers import Number
 from airflow_handoff.hitl.files import MAX_TABLE_BYTES, MB, File
 from airflow_handoff.hitl.presentation.text import humanize_name
 from airflow_handoff.hitl.question import find_json_problems
-from airflow_handoff.hitl.state import LiteralAsterisks, ShownTable
+from airflow_handoff.hitl.state import MaskedCells, ShownTable
 from airflow_handoff.hitl.tables.review import (
     CHANGES,
     EXCLUDED,
@@ -101,7 +99,7 @@ class TableProposal:
             released=files[table_files.PROPOSED].model_copy(update={"name": table_files.RELEASED}),
             rows=len(proposed),
             hidden=tuple(name for name in columns if name in hidden),
-            literal_asterisks=_find_literal_asterisks(table, proposed, hidden.intersection(editable)),
+            masked_cells=_find_masked_cells(table, proposed, hidden.intersection(editable), not_secret),
             sum_columns=_resolve_sum_columns(table, options, columns),
             sum_by=options.sum_by and _resolve_existing_column(table, options.sum_by, "sum_by", columns),
         )
@@ -187,19 +185,19 @@ def _find_hidden_columns(rows: Sequence[Row], shown_rows: Sequence[Row]) -> set[
     return {name for row, shown_row in differing_pairs for name in row if row[name] != shown_row[name]}
 
 
-def _find_literal_asterisks(
-    table: ResultTable, proposed: Sequence[Row], columns: Collection[str]
-) -> LiteralAsterisks | None:
-    """Find the cells of *columns* that only look masked. The API server cannot tell, as it has no secrets."""
+def _find_masked_cells(
+    table: ResultTable, proposed: Sequence[Row], columns: Collection[str], not_secret: Collection[str]
+) -> MaskedCells | None:
     if not columns:
         return None
+    rows = index_rows(table.rows.json, table.key_columns)
     shown_rows = index_rows(proposed, table.key_columns)
-    cells = []
-    for row, (key, shown_row) in zip(table.rows.json, shown_rows.items(), strict=True):
-        for name in sorted(columns):
-            if MASK in to_text(row.get(name)) and row[name] == shown_row[name]:
-                cells.append((key, name))
-    return LiteralAsterisks(cells=tuple(cells)) if cells else None
+    keys_by_column = {}
+    for name in sorted(columns):
+        keys = frozenset(key for key, row in rows.items() if row.get(name) != shown_rows[key].get(name))
+        has_sensitive_name = name not in not_secret and masking.is_sensitive(name)
+        keys_by_column[name] = None if has_sensitive_name or len(keys) == len(rows) else keys
+    return MaskedCells(columns=tuple(keys_by_column.items()))
 
 
 def _check_keys(table: ResultTable, rows: Sequence[Row], shown_rows: Sequence[Row], label: str) -> None:

@@ -40,8 +40,8 @@ REQUEST_STATE = Format("request state", 6)
 #: A field of a request's table. It has its own version, so that earlier releases can still run the request.
 #: They drop the field, and so never leave outdated sums behind.
 TABLE_SUMS = Format("sums of a table", 1)
-#: Another field of the table, which earlier releases drop. Without it, ``***`` in a hidden column is a mask.
-LITERAL_ASTERISKS = Format("record of cells with literal asterisks", 1)
+#: Another field of the table, with a copy in the HITL row. Earlier releases drop it.
+MASKED_CELLS = Format("record of masked cells", 1)
 #: Another field of the state. Version 2 adds each failed delivery to the summary that earlier releases read.
 UNDELIVERED = Format("record of failed deliveries", 2)
 #: Another field of the state, which only a form with a known secret has. Earlier releases drop it.

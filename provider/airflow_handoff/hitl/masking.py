@@ -13,7 +13,7 @@ from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields.display import recover_original_values
 from airflow_handoff.hitl.question import to_field_name
 from airflow_handoff.hitl.shown_masks import ShownMasks
-from airflow_handoff.hitl.state import RequestState, ShownResult
+from airflow_handoff.hitl.state import MaskedCells, RequestState, ShownResult
 from airflow_handoff.hitl.tables.correction import Correction, Form, Redact
 from airflow_handoff.hitl.votes import list_current_votes
 
@@ -21,6 +21,8 @@ from airflow_handoff.hitl.votes import list_current_votes
 ProcessMasker = Callable[[Any, Collection[str]], Any]
 #: In the HITL row, this keyword of a field's schema has its value with the masks of the task.
 _SHOWN_KEYWORD = "x-handoff-shown"
+#: This keyword of the field that corrects a table has its ``MaskedCells``.
+_CELLS_KEYWORD = "x-handoff-masked-cells"
 _ROW_CHANGES, _EXCLUDED_ROWS = PATCH_FIELDS
 
 
@@ -30,17 +32,20 @@ def build_form_masker(
     """Return the function that masks any values of a form, also invalid ones.
 
     It masks sensitive names, the format ``password``, the secrets that this process knows, and those that the
-    task has masked in the result or the form.
+    task has masked in the result or the form. It also masks the text that replaces a masked cell.
 
     :param state: The request's state, unless only its HITL row is available.
     :param not_secret: The names that the Dag exempts, if there is no state.
     """
     result = state.result if state else None
     not_secret = result.not_secret if result else not_secret
+    masked_cells = _read_masked_cells(form, state)
 
     def mask_field(name: str, value: Any) -> Any:
         if value == "":
             return value
+        if name == _ROW_CHANGES and isinstance(value, Mapping) and masked_cells:
+            value = {key: _mask_retyped_cells(masked_cells, key, cells) for key, cells in value.items()}
         if name in PATCH_FIELDS and isinstance(value, Mapping) and (state is None or state.table):
             # Its keys identify rows, so a row called "Secretary" is no secret.
             return dict(zip(value, redact(list(value.values()), not_secret), strict=True))
@@ -84,9 +89,12 @@ def mask_correction(correction: Correction, mask_values: Redact) -> Correction:
     if column is None:
         reasons = {"before": correction.before, "after": correction.after}
         return replace(correction, **mask_values({_EXCLUDED_ROWS: reasons})[_EXCLUDED_ROWS])
-    cells = {"before": {column: correction.before}, "after": {column: correction.after}}
-    masked = mask_values({_ROW_CHANGES: cells})[_ROW_CHANGES]
-    return replace(correction, before=masked["before"][column], after=masked["after"][column])
+
+    def mask_cell(cell: Any) -> Any:
+        masked = mask_values({_ROW_CHANGES: {correction.key: {column: cell}}})
+        return masked[_ROW_CHANGES][correction.key][column]
+
+    return replace(correction, before=mask_cell(correction.before), after=mask_cell(correction.after))
 
 
 def add_shown_values(row_params: Mapping[str, Any], state: RequestState) -> dict[str, Any]:
@@ -95,10 +103,32 @@ def add_shown_values(row_params: Mapping[str, Any], state: RequestState) -> dict
     shown = _read_masked_form(state)
     if state.result:
         shown |= _select_masked_fields(state.result, state.result.value)
-    for name, value in shown.items():
+    keywords_by_field = {name: {_SHOWN_KEYWORD: value} for name, value in shown.items()}
+    if masked_cells := _read_masked_cells(state.question.form, state):
+        keywords_by_field.setdefault(_ROW_CHANGES, {})[_CELLS_KEYWORD] = masked_cells.model_dump(mode="json")
+    for name, keywords in keywords_by_field.items():
         if name in params:
-            params[name] = {**params[name], "schema": {**params[name]["schema"], _SHOWN_KEYWORD: value}}
+            params[name] = {**params[name], "schema": {**params[name]["schema"], **keywords}}
     return params
+
+
+def _read_masked_cells(form: Form, state: RequestState | None) -> MaskedCells | None:
+    if state is not None:
+        return state.table.get_masked_cells() if state.table and state.table.hidden else None
+    record = form[_ROW_CHANGES].schema.get(_CELLS_KEYWORD) if _ROW_CHANGES in form else None
+    return MaskedCells.model_validate(record) if record else None
+
+
+def _mask_retyped_cells(masked_cells: MaskedCells, key: str, cells: Any) -> Any:
+    """Mask the whole text of each, because only the task knows which part of it is the secret."""
+    if not isinstance(cells, Mapping):
+        return cells
+    masked = dict(cells)
+    for column, cell in cells.items():
+        is_unmasked_text = isinstance(cell, str) and cell != "" and MASK not in cell
+        if is_unmasked_text and masked_cells.has_cell(key, column):
+            masked[column] = MASK
+    return masked
 
 
 def _read_masked_form(state: RequestState) -> dict[str, Any]:

@@ -7,7 +7,15 @@ from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import Annotated, Any, Literal
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, model_serializer, model_validator
+from pydantic import (
+    BaseModel,
+    BeforeValidator,
+    ConfigDict,
+    Field,
+    PlainSerializer,
+    model_serializer,
+    model_validator,
+)
 from pydantic_core import to_jsonable_python
 
 from airflow_handoff._schema import formats, keys
@@ -193,20 +201,30 @@ class CallbackSettings(_FrozenModel):
         return tuple(describe_schema_errors(FormField(name=PAYLOAD, schema=self.schema_), payload))
 
 
-class LiteralAsterisks(_FrozenModel):
-    """The editable cells whose ``***`` is text, although another cell of their column is masked.
+#: Each process must write the same HITL row.
+_RowKeys = Annotated[frozenset[str], PlainSerializer(sorted, return_type=list[str])]
 
-    :param cells: The row key and the column of each.
+
+class MaskedCells(_FrozenModel):
+    """The editable cells that hide a secret. Only the task can tell them from cells with a literal ``***``.
+
+    :param columns: The name of each column, with the keys of those rows. ``None`` stands for any row.
     """
 
-    version: int = formats.LITERAL_ASTERISKS.version
-    cells: tuple[tuple[str, str], ...]
+    version: int = formats.MASKED_CELLS.version
+    columns: tuple[tuple[str, _RowKeys | None], ...]
 
     @model_validator(mode="before")
     @classmethod
     def _check_version(cls, value: Any) -> Any:
-        formats.LITERAL_ASTERISKS.check_version(value)
+        formats.MASKED_CELLS.check_version(value)
         return value
+
+    def has_cell(self, key: str, column: str) -> bool:
+        """Return whether a proposed cell may hide a secret."""
+        return any(
+            name == column and (row_keys is None or key in row_keys) for name, row_keys in self.columns
+        )
 
 
 class ShownTable(_FrozenModel):
@@ -246,7 +264,7 @@ class ShownTable(_FrozenModel):
     preview: str = ""
     preview_rows: int = 0
     hidden: tuple[str, ...] = ()
-    literal_asterisks: LiteralAsterisks | None = None
+    masked_cells: MaskedCells | None = None
     sum_columns: tuple[str, ...] | None = None
     sum_by: str | None = None
     sums: str | None = None
@@ -262,6 +280,12 @@ class ShownTable(_FrozenModel):
     def files(self) -> tuple[File, ...]:
         """All files of the table."""
         return tuple(filter(None, (self.proposed, self.before, self.released, self.patch)))
+
+    def get_masked_cells(self) -> MaskedCells:
+        """Return the cells that may hide a secret. Before 0.10, tables have recorded only their columns."""
+        if self.masked_cells is not None:
+            return self.masked_cells
+        return MaskedCells(columns=tuple((name, None) for name in self.hidden if name in self.editable))
 
 
 class AttachedFields(_FrozenModel):

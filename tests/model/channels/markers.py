@@ -26,6 +26,7 @@ SHAPES = {
     "editable": {"edit": True},
     "table": {"row_key": "rows.name", "edit": ["rows.salary", "rows.token"]},
     "text": {},
+    "retyped": {"row_key": "rows.name", "edit": ["rows.salary", "rows.url"]},
 }
 USERS = ("ada", "bob", "cleo")
 _ROW_CHANGE = re.compile(r'<p class="row-line">.*?</p>', re.DOTALL)
@@ -63,7 +64,7 @@ class MarkedRequest:
         self.kind_by_marker = {}
         #: Where each kind was first seen, by place.
         self.sightings = defaultdict(dict)
-        password = f"pw{self.plant(PASSWORD if shape == 'editable' else KNOWN)}"
+        password = f"pw{self.plant(PASSWORD if shape in ('editable', 'retyped') else KNOWN)}"
         self.url = f"postgres://etl:{password}@db/pay"
         tools.monkeypatch.setenv("AIRFLOW_CONN_PAYROLL", self.url)
         self.proposed_salary = self.salary = self.plant(CORRECTABLE)
@@ -99,7 +100,7 @@ class MarkedRequest:
         url = f"postgres://etl:{BaseHook.get_connection('payroll').password}@db/pay"
         if self.shape == "text":
             return f"Load from {url}"
-        if self.shape == "table":
+        if self.shape in ("table", "retyped"):
             rows = [{"name": name, "salary": self.proposed_salary, "url": url, "token": "-"} for name in "AB"]
             return {"source": url, "rows": rows}
         return {"source": url, "targets": [{"urls": [url]}], "salary": self.proposed_salary}
@@ -112,6 +113,8 @@ class MarkedRequest:
         changes = {} if self.shape == "text" else {"salary": self.salary}
         if self.shape == "table":
             changes = {"row_changes": {"A": {**changes, "token": f"pw{self.plant(PASSWORD)}"}}}
+        if self.shape == "retyped":
+            changes = {"row_changes": {"A": {**changes, "url": f"{self.url}_of_{user}"}}}
         self.run.approve(user, **self.typed, **changes)
 
     def approve(self, user):

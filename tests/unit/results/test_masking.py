@@ -161,6 +161,7 @@ def test_a_changed_cell_cannot_keep_its_mask(driver):
 
 def test_asterisks_of_a_draft_are_text_although_another_row_has_a_secret(driver):
     """A model writes them for emphasis in Markdown."""
+
     def propose():
         mask_secret(SECRET)
         return [{"id": 1, "reply": f"***Your*** code: {SECRET}"}, {"id": 2, "reply": "***Sorry!*** 20 EUR"}]

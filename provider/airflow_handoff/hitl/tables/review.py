@@ -32,7 +32,7 @@ MAX_REASON_CHARS = 500
 KEY_SEPARATOR = " / "
 _KEPT_MASK_ERROR = (
     f"{MASK} hides a secret here, and the next task would get the asterisks instead. Enter the complete "
-    "value, or leave the cell unchanged"
+    "value, or restore the proposed one"
 )
 Row = Mapping[str, Any]
 Difference = Literal["changed", "added", "removed"]
@@ -193,19 +193,11 @@ class Review:
     def list_cell_errors(self, key: str, column: str, value: Any, formats: Formats = CANONICAL) -> list[str]:
         """Return why a cell cannot have this value."""
         proposed = self.proposed[key].get(column)
-        if self._is_masked_cell(key, column) and value != proposed and MASK in to_text(value):
+        is_masked = MASK in to_text(proposed) and self.table.get_masked_cells().has_cell(key, column)
+        if is_masked and value != proposed and MASK in to_text(value):
             return [_KEPT_MASK_ERROR]
         cell = FormField(column, dict(self.columns[column].schema), has_default=True, value=proposed)
         return [message for _, message in find_input_errors(cell, value, formats)]
-
-    def _is_masked_cell(self, key: str, column: str) -> bool:
-        if column not in self.table.hidden or (key, column) in self._cells_with_literal_asterisks:
-            return False
-        return MASK in to_text(self.proposed[key].get(column))
-
-    @functools.cached_property
-    def _cells_with_literal_asterisks(self) -> set[tuple[str, str]]:
-        return set(self.table.literal_asterisks.cells) if self.table.literal_asterisks else set()
 
     def validate_patch(self, values: Mapping[str, Any]) -> tuple[Patch, list[str]]:
         """Return the patch in form values without the cells that equal the proposal, and its errors."""

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
-from airflow_handoff.compat.masking import CHANGED_SUFFIX
+from airflow_handoff.compat.masking import CHANGED_SUFFIX, MASK
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.masking import mask_correction
 from airflow_handoff.hitl.question import Respondent
@@ -56,11 +56,15 @@ def describe_final_corrections(
 ) -> list[ChangeGroup]:
     """Describe the patch of a request that is not pending. Each change is by the last user who made it."""
     authors_by_change = {
-        (change.label, change.after): entry.user for entry in timeline for change in entry.changes
+        (change.label, change.after.removesuffix(CHANGED_SUFFIX)): entry.user
+        for entry in timeline
+        for change in entry.changes
     }
     corrections = []
     for correction in rows.review.compare_patches(Patch(), rows.patch):
         change = correction.format_change(formats)
-        entered = change.after.removesuffix(CHANGED_SUFFIX)  # The timeline has only the mask.
-        corrections.append(replace(correction, by=authors_by_change.get((change.label, entered))))
+        entered = change.after.removesuffix(CHANGED_SUFFIX)
+        # For a masked cell, the timeline has only the mask.
+        author = authors_by_change.get((change.label, entered)) or authors_by_change.get((change.label, MASK))
+        corrections.append(replace(correction, by=author))
     return group_changes(corrections, rows, formats)

@@ -125,7 +125,7 @@ def build_file_snapshot(table: ShownTable | None, attachments: Sequence[File]) -
     if attachments:
         snapshot.attachments = [to_stored_file(file) for file in attachments]
     if table:
-        omitted_fields = {"preview", "preview_rows", "changes", "sums", "literal_asterisks"}
+        omitted_fields = {"preview", "preview_rows", "changes", "sums", "masked_cells"}
         table_fields = table.model_dump(mode="json", exclude=omitted_fields)
         snapshot.table = StoredTable.model_validate(table_fields)
     return snapshot
