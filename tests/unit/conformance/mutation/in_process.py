@@ -42,6 +42,7 @@ class InProcessHost:
         self._unread = bytearray()
         self.phase = Phase.RUNNING
         self.exit_code = self.exited_at = self.failure = None
+        self.is_output_cut = False
 
     def launch(self, command, environment, directory, **options):
         """Prepare the modules through which the program reaches its surroundings."""
