@@ -30,6 +30,7 @@ from airflow_handoff._store import audit_log
 from airflow_handoff.compat.versions import get_airflow_version
 from airflow_handoff.decorators import Question, ask
 from airflow_handoff.notifications.slack import RequestSlackMessage
+from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.notifications.webhook import RequestWebhook
 from airflow_handoff.operators.hitl import ApprovalOperator
 
@@ -125,6 +126,24 @@ def test_only_the_corrections_of_masked_cells_are_masked(airflow, monkeypatch, i
     closed_text = run.open("rita").text
     assert ("Zq7hunter22x" in closed_text, "Use *** tomorrow" in closed_text) == (False, True)
     assert re.findall(r"Ada Example changed (\w)", closed_text) == ["A", "B"]
+
+
+def test_messages_omit_a_new_password_in_a_masked_cell(airflow):
+    def propose():
+        mask_secret("Zq7hunter22x")
+        return [{"id": "A", "url": "sftp://pay:Zq7hunter22x@old"}, {"id": "B", "url": "sftp://archive"}]
+
+    mail = RequestMail()
+    approvers = {"assigned_users": ["ada", "bob"], "required_approvals": 2}
+    run = Review(airflow, propose, row_key="id", edit=True, event_notifiers=mail, **approvers)
+    airflow.emails.clear()
+    urls = {"A": {"url": "sftp://pay:Kx9rotated41@new"}, "B": {"url": "sftp://backup"}}
+    run.approve("ada", row_changes=urls)
+    run.approve("bob")
+    assert run.paid == [[{"id": key, **cells} for key, cells in urls.items()]]
+    texts = [email.get_body(("plain",)).get_content() for email in airflow.emails]
+    assert len(texts) >= 3
+    assert {("sftp://backup" in text, "Kx9rotated41" in text) for text in texts} == {(True, False)}
 
 
 @pytest.mark.full

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 
 from airflow_handoff.hitl.fields import rendering
+from airflow_handoff.hitl.masking import mask_retyped_cell
 from airflow_handoff.hitl.presentation.result import ENGLISH
 from airflow_handoff.hitl.presentation.table_sums import serialize_sums
 from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables import search_text
+from airflow_handoff.hitl.tables.correction import Correction
 from airflow_handoff.hitl.tables.review import Patch, Review
 from airflow_handoff.hitl.tables.totals import sum_released_table
 
@@ -46,12 +49,17 @@ def summarize_table(review: Review) -> ShownTable:
     summary = {
         "released_rows": len(review.released),
         "change_count": len(changes),
-        "changes": tuple(
-            truncate_at_word(change.format_change(ENGLISH).format_summary(), max_chars=300)
-            for change in changes[:_LISTED_CHANGES]
-        ),
+        "changes": tuple(_describe_change(review.table, change) for change in changes[:_LISTED_CHANGES]),
         "sums": serialize_sums(sum_released_table(review)),
         "preview": preview,
         "preview_rows": len(rows),
     }
     return review.table.model_copy(update=summary)
+
+
+def _describe_change(table: ShownTable, change: Correction) -> str:
+    """Describe a change for messages, which must not have a new password that replaces a masked one."""
+    if change.column is not None:
+        cell = mask_retyped_cell(table.get_masked_cells(), change.key, change.column, change.after)
+        change = replace(change, after=cell)
+    return truncate_at_word(change.format_change(ENGLISH).format_summary(), max_chars=300)

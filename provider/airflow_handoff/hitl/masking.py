@@ -120,15 +120,18 @@ def _read_masked_cells(form: Form, state: RequestState | None) -> MaskedCells | 
 
 
 def _mask_retyped_cells(masked_cells: MaskedCells, key: str, cells: Any) -> Any:
-    """Mask the whole text of each, because only the task knows which part of it is the secret."""
     if not isinstance(cells, Mapping):
         return cells
-    masked = dict(cells)
-    for column, cell in cells.items():
-        is_unmasked_text = isinstance(cell, str) and cell != "" and MASK not in cell
-        if is_unmasked_text and masked_cells.has_cell(key, column):
-            masked[column] = MASK
-    return masked
+    return {column: mask_retyped_cell(masked_cells, key, column, cell) for column, cell in cells.items()}
+
+
+def mask_retyped_cell(masked_cells: MaskedCells, key: str, column: str, cell: Any) -> Any:
+    """Mask the whole text that replaces a masked cell, because any part of it may be a secret.
+
+    A text in which a known secret is already masked stays as it is.
+    """
+    is_unmasked_text = isinstance(cell, str) and cell != "" and MASK not in cell
+    return MASK if is_unmasked_text and masked_cells.has_cell(key, column) else cell
 
 
 def _read_masked_form(state: RequestState) -> dict[str, Any]:
