@@ -205,7 +205,7 @@ class RequestNotifier(BaseNotifier):
         # The service's ID of the first message sent to each address.
         threads: dict[str, str] = context.get(THREADS, {})  # type: ignore[assignment]
         if not notifications:
-            self.log.warning("No notification was sent because no assignee has an address.")
+            self.log.warning("This notifier sent nothing, because none of its recipients has an address.")
             report.lacks_addresses = bool(find_recipients(context)) or not state.notified
         due = [notification for notification in notifications if self._is_due(notification, state, report)]
         for notification in due:
