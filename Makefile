@@ -15,8 +15,9 @@ BIN := .venv-$(NEWEST)/bin
 FAB_BIN := .venv-$(NEWEST)-fab/bin
 PYTEST = -m pytest -q -p randomly $(ARGS)
 POSTGRESQL = HANDOFF_DATABASE=$${HANDOFF_DATABASE:-postgresql}
-# Run two targets at a time. GNU Make 4 prints the output of each when it finishes.
-PARALLEL := --no-print-directory --keep-going -j2 $(if $(filter output-sync,$(.FEATURES)),--output-sync=target)
+# How many targets run at a time. GNU Make 4 prints the output of each when it finishes.
+JOBS := 2
+PARALLEL = --no-print-directory --keep-going -j$(JOBS) $(if $(filter output-sync,$(.FEATURES)),--output-sync=target)
 
 help:
 	@awk -F ':.*## ' '/^# -- / { print "\n" substr($$0, 6) } /^[a-z-]+:.*## / { printf "  %-20s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -100,9 +101,11 @@ clean: ## Remove environments, caches and build results
 SLOW := -m "slow and not full"
 COMPAT := $(OLDER:%=compat-%)
 
-# The longest jobs come first.
+# These jobs often wait for other processes, so it takes three to keep two cores busy. The longest come first,
+# except `system`, whose Airflow would compete with the programs that `slow-unit` starts.
+test-system: JOBS := 3
 test-system: $(VERSION_ENVS) $(FAB_ENV) .venv-$(OLDEST)-fab/ready ## Run what CI adds to make test
-	@$(MAKE) $(PARALLEL) model-regressions slow-unit system inprocess differential model-generated \
+	@$(MAKE) $(PARALLEL) model-regressions slow-unit differential inprocess model-generated system \
 		oldest $(COMPAT) types lint fab
 
 slow: slow-unit inprocess ## Run the slow unit, integration and in-process tests
