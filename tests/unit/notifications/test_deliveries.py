@@ -191,6 +191,14 @@ def test_an_unannounced_request_does_not_approve_itself(approval, action, is_rem
     assert "Courier failed: ada (ConnectionError)" in str(approval.outcome.error)
 
 
+def test_a_message_to_people_counts_as_a_delivery(approval):
+    mail = Service()
+    notifiers = [Courier(down_until(FOREVER)), Courier(mail, people=["cleo"], signed=False)]
+    approval.start(notifiers=notifiers, response_timeout=3 * MINUTE, **AUTO_APPROVE)
+    approval.wait_until(FOREVER)
+    assert (mail.messages, approval.outcome.state) == ([(0, "cleo", "asked")], "success")
+
+
 @pytest.mark.parametrize(
     ("reason", "again_at", "try_number", "state"),
     [

@@ -156,6 +156,14 @@ def test_deactivated_users_are_not_notified(monkeypatch: pytest.MonkeyPatch) -> 
     assert len(build_notifications(context(), places, people=[ADA, BOB], signed=False)) == 2
 
 
+@pytest.mark.parametrize("signed", [True, False])
+def test_people_replace_the_assignees(signed: bool) -> None:
+    """The manual recommends a second notifier with ``signed=False`` for a user who cannot answer."""
+    places = {"ada@example.org": "A", "bob": "B"}
+    (notification,) = build_notifications(context(ADA), places, people=[BOB], signed=signed)
+    assert (notification.person, notification.link != notification.page) == (BOB, signed)
+
+
 def test_task_without_a_request_raises() -> None:
     """There is nothing to send."""
     with pytest.raises(NothingAsked, match="'other' has no request"):
