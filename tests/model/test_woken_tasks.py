@@ -370,7 +370,8 @@ def test_revision_after_the_due_date_does_not_approve(airflow):
 
 @pytest.mark.full
 def test_rejection_before_a_clear_does_not_affect_a_request_that_can_be_answered(airflow):
-    run = start_pending_run(airflow, APPROVAL, defaults="Approve")
+    """This holds only with the standard provider's arguments, so the links are not signed."""
+    run = start_pending_run(airflow, APPROVAL, defaults="Approve", signed_links=False)
     assert run.answer("bob", "Reject").status_code == 200
     run.advance()
     run.clear()
