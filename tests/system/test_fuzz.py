@@ -129,6 +129,7 @@ class Babbler:
     pid = 4711
     exit_code = 0
     failure = None
+    is_output_cut = False
     inputs: Inputs
     said = answered = broken = 0
 
