@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+import json
 import re
+import shlex
 
 import pytest
-from dev.texts import LETTER
+from airflow.sdk import task
+from dev.payments import Payments
+from dev.texts import LETTER, write_report
 from tests.model.reviews import Review
 
 from airflow_handoff.decorators import Question
+from airflow_handoff.operators.hitl import ApprovalOperator
 
 TWO_APPROVERS = {"assigned_users": ["ada", "bob"], "required_approvals": 2}
 CORRECTED = LETTER.replace("20 EUR", "200 EUR")
@@ -45,6 +50,27 @@ def test_one_changed_digit_is_marked_on_every_page(airflow):
     assert "corrected Value" in read_airflow_tab(run)
     assert run.paid == [CORRECTED + markup]
     assert run.xcom("diff") == {"value": {"before": LETTER, "after": CORRECTED + markup}}
+
+
+def test_the_cli_shortens_the_text_of_an_earlier_request(airflow, cli):
+    report = f"{write_report(2000, seed=1)} That is all."
+
+    def add_tasks():
+        @task.approval(edit=True, subject="Publish the report?")
+        def review() -> str:
+            return report
+
+        review() >> ApprovalOperator(task_id="announce", subject="Announce it?")
+
+    run = Payments(airflow, add_tasks)
+    run.answer("review", "Approve")
+    output = cli("show", f"{run.dag_id}/R/announce").output
+    line, advice = re.search(r"earlier:  (.*)\n +(.*)", output).groups()
+    assert line.startswith("Publish the report? Approved by ")
+    assert len(line) < 400
+    assert "That is all." in cli(*shlex.split(advice.partition("run: handoff ")[2])).output
+    request = json.loads(cli("show", f"{run.dag_id}/R/announce", "--json").output)
+    assert request["earlier"][0]["answer"].endswith("That is all.")
 
 
 @pytest.mark.parametrize(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 from types import SimpleNamespace
 
@@ -76,7 +77,8 @@ def test_one_changed_digit_is_visible_without_scrolling(reviews, axe, task_id):
         texts = [email.get_body(("plain",)).get_content(), show_in_terminal(reviews, task_id)]
         (SHOTS / f"{name}.txt").write_text("\n\n".join(texts))
         for text in texts:
-            assert task_id != "reply" or text.count("cracked shade") == 1
+            own_text = re.sub(r"(?m)^earlier:.*", "", text)  # Other tasks of the run have the same letter.
+            assert task_id != "reply" or own_text.count("cracked shade") == 1
             assert any("20" in line and "200" in line.partition("→")[2][:40] for line in text.splitlines())
 
         log_in(browser, stack, "bob")

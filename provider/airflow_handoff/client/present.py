@@ -22,12 +22,15 @@ from airflow_handoff.hitl.fields import command_line
 from airflow_handoff.hitl.presentation import channels
 from airflow_handoff.hitl.presentation.markdown import render_text
 from airflow_handoff.hitl.presentation.prose import Prose
+from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.presentation.text_changes import MAX_SHORT_CHARS
 
 #: Rich's layout is too slow for longer tables.
 _MAX_WRAPPED_ROWS = 500
 #: The narrowest terminal in which the other columns of a request fit beside its name, less that name.
 _MIN_COLUMNS_WIDTH = 70
+#: An earlier answer can contain a whole document, which would push the question off the screen.
+_MAX_EARLIER_ANSWER_CHARS = 300
 
 
 def print_requests(requests: Sequence[Request], empty_message: str, header: bool = True) -> None:
@@ -252,8 +255,12 @@ def _describe_earlier_answer(answer: Mapping[str, Any]) -> str:
     origin = ", ".join(
         filter(None, (answer["by"], answer["at"] and times.format_relative_time(answer["at"])))
     )
-    text = f"{answer['subject']} {answer['answer']}"
-    return _sanitize_line(f"{text} ({origin})" if origin else text)
+    summary = truncate_at_word(answer["answer"], _MAX_EARLIER_ANSWER_CHARS)
+    text = f"{answer['subject']} {summary}"
+    lines = [f"{text} ({origin})" if origin else text]
+    if summary != answer["answer"]:
+        lines.append(f"To read all of it, run: handoff show {shlex.quote(answer['request'])}")
+    return "\n".join(map(_sanitize_line, lines))
 
 
 def _build_answer_rows(request: Request) -> list[tuple[str, object]]:
