@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Any
 
 from airflow_handoff.hitl.question import Question, Vote
@@ -36,11 +36,14 @@ class Review:
         edits of the deciding rejection. ``None`` for an ``ApprovalOperator``.
     :param question: The rejected question. Its form has the same corrections and edits.
     :param comments: The comments of all voters and rounds, oldest first.
+    :param arguments: The arguments of the task's function by name, including defaults, mapped values and
+        named context parameters. They are never stored. Empty for an ``ApprovalOperator``.
     """
 
     result: Any
     question: Question
     comments: tuple[ReviewComment, ...]
+    arguments: Mapping[str, Any] = field(default_factory=dict, repr=False, hash=False)
 
 
 def list_comments(state: RequestState, votes: Sequence[Vote]) -> tuple[ReviewComment, ...]:
