@@ -470,6 +470,11 @@ class RequestState(_FrozenModel):
         return max(self.policy.max_rounds - self.round, 0) if self.policy else 0
 
     @property
+    def required_rejections(self) -> int:
+        """How many rejections end a round."""
+        return self.policy.required_rejections if self.policy else 1
+
+    @property
     def offers_final_rejection(self) -> bool:
         """Whether a user can choose between requesting changes and rejecting."""
         return self.revisions is not None and self.rounds_left > 0

@@ -105,3 +105,10 @@ def build_actions(access: Access) -> dict[str, Any]:
     if drop_comment(state.question.form):
         content["passed_edits"] = rounds.describe_passed_edits(state, is_deciding=is_deciding)
     return content
+
+
+def build_content(access: Access, formats: Formats) -> dict[str, Any]:
+    """Return the actions, and the changes since the previous round."""
+    state = access.request.state
+    changes = compare_with_previous_round(state, formats) if state else None
+    return {**build_actions(access), "round_changes": changes}
