@@ -19,6 +19,7 @@ from pydantic import BaseModel
 from airflow_handoff._arguments import effective, enforcement, mapping
 from airflow_handoff._request import arguments, dagchecks
 from airflow_handoff._request.expansion import build_index_matcher
+from airflow_handoff._request.function_arguments import select_context_values
 from airflow_handoff._results import held, modelform
 from airflow_handoff._results.form_models import FilledForm
 from airflow_handoff._results.held import HeldResult, ResultChanged, StoredProposal
@@ -629,13 +630,7 @@ def _skips_by_index(task: MappedOperator) -> bool:
 
 def call_decorated_function(operator: Any, context: Context) -> Any:
     """Call the decorated function, passing context values by parameter name as ``@task`` does."""
-    parameters = inspect.signature(operator.python_callable).parameters
-    takes_all = any(parameter.kind is parameter.VAR_KEYWORD for parameter in parameters.values())
-    bound_names = {*list(parameters)[: len(operator.op_args)], *operator.op_kwargs}
-    context_keys = [
-        str(key) for key in context if (takes_all or key in parameters) and key not in bound_names
-    ]
-    values = {key: context[key] for key in context_keys}  # type: ignore[literal-required]
+    values = select_context_values(operator, context)
     value = operator.python_callable(*operator.op_args, **operator.op_kwargs, **values)
     return asyncio.run(value) if inspect.iscoroutine(value) else value
 
