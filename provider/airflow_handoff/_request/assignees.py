@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 from pydantic import ValidationError
 
+from airflow_handoff._request.coroutines import await_result
 from airflow_handoff.compat.errors import AirflowException
 from airflow_handoff.exceptions import HandoffError, InvalidQuestion
 from airflow_handoff.hitl.respondent import Respondent
@@ -116,7 +117,7 @@ def _call_resolver(reference: AssigneeReference, resolver: Resolver | None) -> t
     if resolver is None:
         return _resolve_from_accounts(reference)
     try:
-        members = _wrap_in_list(resolver(reference.kind, reference.name))
+        members = _wrap_in_list(await_result(resolver(reference.kind, reference.name)))
         assignees = tuple(Respondent.from_value(member) for member in members if member is not None)
     except Exception as error:
         raise ResolverFailed(reference, f"the resolver raised {type(error).__name__}: {error}") from error

@@ -7,6 +7,7 @@ import logging
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Literal
 
+from airflow_handoff._request.coroutines import await_result
 from airflow_handoff.exceptions import InvalidQuestion
 
 if TYPE_CHECKING:
@@ -26,7 +27,7 @@ def evaluate_condition(condition: object, context: Context, read_result: Callabl
     :raises InvalidQuestion: If the function has other parameters, or the value is not a boolean.
     """
     value = _call_condition(condition, context, read_result) if callable(condition) else condition
-    value = _unwrap_scalar(value)
+    value = _unwrap_scalar(await_result(value))
     if isinstance(value, (int, float)) and value not in (0, 1):
         log.warning(
             "approve_if is the number %r, which counts as true, so no user is asked. Return the result of a "

@@ -11,6 +11,7 @@ from airflow.sdk.timezone import utcnow
 
 from airflow_handoff._airflow import metrics, plugin_calls
 from airflow_handoff._request import outcomes, telemetry
+from airflow_handoff._request.coroutines import await_result
 from airflow_handoff._request.definition import RequestArguments
 from airflow_handoff.compat import standard
 from airflow_handoff.compat.suspension import (
@@ -364,7 +365,7 @@ class Notifications:
                             notifier.render_template_fields(context)
                             notifier.update(context)
                         else:
-                            notifier(context)
+                            await_result(notifier(context))
                 except TimeLimitExceeded as error:
                     failure = error
                     self.log.error(

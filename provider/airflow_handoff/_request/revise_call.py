@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from airflow_handoff._request.conditions import can_bind
+from airflow_handoff._request.coroutines import await_result
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -30,7 +31,7 @@ def call_revise(
 ) -> object:
     """Return the revision. *review* is ``None`` for a function of two arguments."""
     if review is None:
-        return function(context, comment)
+        return await_result(function(context, comment))
     if can_bind(function, None, None, review=None):
-        return function(context, comment, review=review)
-    return function(context, comment, review)
+        return await_result(function(context, comment, review=review))
+    return await_result(function(context, comment, review))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, TypeAlias
 
@@ -24,7 +24,9 @@ _User: TypeAlias = "Text | int | Mapping[str, str] | Respondent"
 Users: TypeAlias = "_User | Collection[_User]"
 Notifier: TypeAlias = "Callable[[Context], object]"
 Notifiers: TypeAlias = "Notifier | Sequence[Notifier]"
-UserResolver: TypeAlias = "Callable[[str, str], Users] | Mapping[str, Users] | str"
+UserResolver: TypeAlias = (
+    "Callable[[str, str], Users | Coroutine[Any, Any, Users]] | Mapping[str, Users] | str"
+)
 Condition: TypeAlias = "Callable[[Context], object] | Callable[[Context, Any], object] | bool | Text"
 #: Maps file names to their content, or to a path object.
 Attachments: TypeAlias = "Mapping[str, bytes | Text | os.PathLike[str] | ObjectStoragePath] | XComArg"

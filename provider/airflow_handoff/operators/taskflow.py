@@ -5,19 +5,29 @@ The decorated function runs once, before the request opens, and returns the body
 
 from __future__ import annotations
 
-import asyncio
 import inspect
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from functools import partial
-from types import SimpleNamespace
-from typing import TYPE_CHECKING, Any, ClassVar, NoReturn, cast, get_args, get_type_hints
+from types import SimpleNamespace, UnionType
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    ClassVar,
+    NoReturn,
+    Union,
+    cast,
+    get_args,
+    get_origin,
+    get_type_hints,
+)
 
 from airflow.sdk import Param
 from pydantic import BaseModel
 
 from airflow_handoff._arguments import effective, enforcement, mapping
 from airflow_handoff._request import arguments, dagchecks
+from airflow_handoff._request.coroutines import await_result
 from airflow_handoff._request.expansion import build_index_matcher
 from airflow_handoff._request.function_arguments import select_context_values
 from airflow_handoff._results import held, modelform
@@ -335,8 +345,6 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         kwargs.setdefault("do_xcom_push", True)
         super().__init__(python_callable=python_callable, **kwargs)
         _check_on_reject(effective.get_argument(self, "on_reject"))
-        hint = resolve_return_annotation(python_callable)
-        self.result_model = hint if modelform.is_model(hint) else None
 
     @classmethod
     def _register_models(cls, function: Callable[..., Any], operator_args: Mapping[str, Any]) -> None:
@@ -425,7 +433,8 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         """
         question_fields = enforcement.drop_enforced_arguments(self, question_fields)
         result = question_fields["result"]
-        if isinstance(result, BaseModel) and type(result) is not self.result_model:
+        result_types = _list_union_members(resolve_return_annotation(self.python_callable))
+        if isinstance(result, BaseModel) and type(result) not in result_types:
             raise InvalidQuestion(
                 f"{self.python_callable.__qualname__} returns a {type(result).__qualname__}. Annotate "
                 f"it with `-> {type(result).__qualname__}`, or `-> {type(result).__qualname__} | Question`, "
@@ -632,7 +641,7 @@ def call_decorated_function(operator: Any, context: Context) -> Any:
     """Call the decorated function, passing context values by parameter name as ``@task`` does."""
     values = select_context_values(operator, context)
     value = operator.python_callable(*operator.op_args, **operator.op_kwargs, **values)
-    return asyncio.run(value) if inspect.iscoroutine(value) else value
+    return await_result(value)
 
 
 def convert_fields_to_params(form: Mapping[str, FormField]) -> dict[str, Param]:
@@ -688,7 +697,12 @@ def resolve_return_annotation(function: Callable[..., Any]) -> Any:
         ]
     except Exception:  # The annotation may be missing, or use a name imported only under TYPE_CHECKING.
         return None
-    result_types = [member for member in get_args(hint) if member is not Question]
-    if len(result_types) == 1 and Question in get_args(hint):
-        return result_types[0]
+    members = _list_union_members(hint)
+    result_types = tuple(member for member in members if member is not Question)
+    if Question in members and result_types:
+        return Union[result_types]  # noqa: UP007 - the operator takes no tuple
     return hint
+
+
+def _list_union_members(hint: Any) -> tuple[Any, ...]:
+    return get_args(hint) if get_origin(hint) in (Union, UnionType) else (hint,)

@@ -1,0 +1,87 @@
+"""Functions can be written the way model clients need them: async, and with a union as their result."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import pytest
+from airflow.sdk import get_current_context
+from pydantic import BaseModel
+from tests.unit.operators.conversations import AskingRun
+from tests.unit.results.approvals import Approval
+
+from airflow_handoff.decorators import Question, ask
+
+
+class Reply(BaseModel):
+    """What a model usually returns."""
+
+    text: str
+
+
+class Refusal(BaseModel):
+    """What it returns otherwise."""
+
+    reason: str
+
+
+@pytest.mark.parametrize(
+    "annotation",
+    [Reply | None, Refusal | Reply, Reply | Question | None, Annotated[Reply | str, "output"]],
+    ids=str,
+)
+def test_any_member_of_a_union_is_accepted(driver, annotation):
+    """It can be corrected, too."""
+    approval = Approval(driver, Reply(text="Hi"), annotation, edit=True)
+    assert approval.approve(text="Hello").released == Reply(text="Hello")
+
+
+@pytest.mark.parametrize("annotation", [Refusal | None, list[Reply]], ids=str)
+def test_a_model_outside_the_union_is_refused(driver, annotation):
+    """The error has the annotation that it needs."""
+    assert "-> Reply" in Approval(driver, Reply(text="Hi"), annotation).problem
+
+
+def test_revise_is_awaited(driver):
+    """It may return another member of the union."""
+
+    async def revise(context, comment, review):
+        return Question(result=Reply(text=review.result.reason.upper()))
+
+    approval = Approval(
+        driver, Refusal(reason="sorry"), Reply | Refusal, revise=revise, max_rounds=2, edit=True
+    )
+    approval.outcome = driver.answer(approval.task, "Reject", suspended=approval.outcome)
+    assert approval.approve().released == Reply(text="SORRY")
+
+
+@pytest.mark.parametrize(("amount", "is_open"), [(5, False), (500, True)])
+def test_approve_if_is_awaited(driver, amount, is_open):
+    """A coroutine itself is no boolean."""
+
+    async def is_small(context, result):
+        return result < 100
+
+    approval = Approval(driver, amount, approve_if=is_small)
+    assert (approval.outcome.error, approval.is_open) == (None, is_open)
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+def test_resolvers_and_notifiers_are_awaited(driver, is_async):
+    """In an async function, an event loop is already running."""
+    notified = []
+
+    async def find_members(kind, name):
+        return ["ada"]
+
+    async def notify(context):
+        notified.extend(user["name"] for user in get_current_context()["task"].assigned_users)
+
+    async def ask_async():
+        ask("Send?")
+
+    function = ask_async if is_async else lambda: ask("Send?")
+    run = AskingRun(
+        driver, function, assigned_users="group:support", resolver=find_members, notifiers=[notify]
+    )
+    assert (run.outcome.error, notified) == (None, ["ada"])
