@@ -56,6 +56,24 @@ class UnusedReplies:
             recovery.log_lost_answer(self._runner, state, latest, is_overtaken=is_overtaken)
         return ending
 
+    def take_questions_inside(self, once_name: str) -> list[QuestionRecord]:
+        """Use up the replies inside a ``once()`` that an earlier attempt finished, and describe their calls.
+
+        These records keep the later questions at their positions, and show that an objection was counted.
+        """
+        replies = [reply for reply in self._replies if once_name in (reply.once_names or ())]
+        self._replies = [reply for reply in self._replies if reply not in replies]
+        latest_by_position = {reply.question_number: reply for reply in replies}
+        return [
+            QuestionRecord(
+                name="",  # The audit log has only its digest.
+                once_names=[once_name],
+                answer=reply.answer.model_dump(mode="json") if reply.kind == "answer" else None,
+                reason=None,
+            )
+            for reply in latest_by_position.values()
+        ]
+
     def _log_changed_question(self, state: RequestState, call: Call) -> None:
         calls = {(reply.call_name, reply.question_number) for reply in self._replies}
         if (call.name, call.position) in calls:

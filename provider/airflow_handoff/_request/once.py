@@ -17,6 +17,7 @@ from typing import Any
 from pydantic_core import to_jsonable_python
 
 from airflow_handoff._airflow import plugin_calls
+from airflow_handoff._request.coroutines import is_event_loop_running
 from airflow_handoff._schema import formats, keys
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.errors import AirflowFailException
@@ -97,21 +98,13 @@ def _convert_to_json(value: object, lost_types: set[str], enclosing: tuple[int, 
 
 
 def _run_coroutine(name: str, coroutine: Coroutine[Any, Any, Any]) -> Any:
-    if _is_event_loop_running():
+    if is_event_loop_running():
         coroutine.close()
         raise AirflowFailException(
             f"once({name!r}) cannot run an async function inside another one. Define the @task.asking "
             'function with "def" instead of "async def". once() then runs async functions.'
         )
     return asyncio.run(coroutine)
-
-
-def _is_event_loop_running() -> bool:
-    try:
-        asyncio.get_running_loop()
-    except RuntimeError:
-        return False
-    return True
 
 
 def run_once(context: Mapping[str, Any], retries: int | None, name: str, call: Callable[[], Any]) -> Any:
@@ -144,9 +137,9 @@ def _call_once_with_state_store(
             raise OnceUncertain(name, "retries was lowered, so a clear is indistinguishable from a retry")
         if "json" in stored_entry:
             return json.loads(stored_entry["json"])
-        log.warning(
-            "Running once(%r) again because it did not finish in try %d.", name, stored_entry["try_number"]
-        )
+        started_try = stored_entry["try_number"]
+        if started_try < ti.try_number:  # Within a try, a question has interrupted it.
+            log.warning("Running once(%r) again because it did not finish in try %d.", name, started_try)
     entry = {
         "version": formats.ONCE_RESULT.version,
         "name": name,

@@ -55,6 +55,12 @@ class Turns:
         """Return the lock that the calls of ``once()`` with one name share."""
         return self._locks_by_name.setdefault(name, threading.RLock())
 
+    def wait_for_once_calls(self, seconds: float) -> None:
+        """Wait for each call of ``once()`` that is running in another thread, for at most *seconds*."""
+        for lock in list(self._locks_by_name.values()):
+            if lock.acquire(timeout=seconds):
+                lock.release()
+
     @contextmanager
     def record_suspension(self) -> Iterator[None]:
         """Keep the exception with which a block suspends the task, which is never an ``Exception``."""

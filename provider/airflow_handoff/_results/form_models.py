@@ -13,6 +13,7 @@ from typing import Any
 from pydantic import BaseModel
 
 from airflow_handoff._results import encoding, keys, modelform
+from airflow_handoff._results.alias_paths import nest_alias_paths
 from airflow_handoff.compat import comms
 
 
@@ -23,7 +24,7 @@ class FilledForm:
     """
 
     def __init__(self, model_class: type[BaseModel], values: Mapping[str, Any]) -> None:
-        self._values = _drop_untouched_secrets(model_class, values)
+        self._values = nest_alias_paths(model_class, _drop_untouched_secrets(model_class, values))
         # A validator can change its input in place.
         self.model: BaseModel = modelform.validate_as(model_class, copy.deepcopy(self._values))
 
@@ -47,7 +48,10 @@ class FilledForm:
         yield encoding.prepare_for_xcom(model)
         # A strict model accepts a date or a decimal only as a Python object.
         objects = keys.rename_to_input_keys(type(model), model.model_dump(by_alias=True, round_trip=True))
-        yield encoding.encode_model_as(model, encoding.prepare_for_xcom(objects))
+        objects = encoding.prepare_for_xcom(nest_alias_paths(type(model), objects))
+        yield encoding.encode_model_as(model, objects)
+        if isinstance(objects, dict):  # The dump lacks the excluded fields.
+            yield encoding.encode_model_as(model, self._values | objects)
 
 
 def prepare_returned_forms(value: Any, forms: Sequence[FilledForm]) -> Any:
@@ -76,7 +80,8 @@ def _drop_untouched_secrets(model_class: type[BaseModel], values: Mapping[str, A
 
 def _arrives_as(candidate: object, model: BaseModel) -> bool:
     try:
-        # Unlike the models themselves, their items have no private attributes.
-        return dict(iter(comms.round_trip_xcom(candidate))) == dict(iter(model))
+        received = comms.round_trip_xcom(candidate)
+        # The items of a model have no private attributes, but an extra hides the field of the same name.
+        return received.model_extra == model.model_extra and dict(iter(received)) == dict(iter(model))
     except Exception:  # Validators and serializers can raise anything for input that they do not expect.
         return False

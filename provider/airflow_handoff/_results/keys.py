@@ -9,7 +9,7 @@ from __future__ import annotations
 import dataclasses
 import functools
 import itertools
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from types import UnionType
 from typing import Annotated, Any, Union, get_args, get_origin
 
@@ -91,10 +91,30 @@ def resolve_key(value: object, name: str) -> str:
 
 def rename_to_input_keys(annotation: Any, data: Any) -> Any:
     """Rename the keys in JSON *data*, at any depth, to those that the models in *annotation* accept."""
-    return _rename_keys([annotation], data)
+    return convert_model_data([annotation], data, _rename_keys)
 
 
-def _rename_keys(annotations: Sequence[Any], data: Any) -> Any:
+def _rename_keys(models: Sequence[type[BaseModel]], data: dict[str, Any]) -> dict[str, Any]:
+    model = max(
+        models, key=lambda alternative: len(get_attributes_by_json_key(alternative).keys() & data.keys())
+    )
+    renamed = {}
+    for key, item in data.items():
+        if name := get_attributes_by_json_key(model).get(key):
+            annotation = model.model_fields[name].annotation
+            renamed[get_input_key(model, name)] = rename_to_input_keys(annotation, item)
+        else:
+            renamed[key] = item
+    return renamed
+
+
+def convert_model_data(
+    annotations: Sequence[Any], data: Any, convert: Callable[[Sequence[type[BaseModel]], dict[str, Any]], Any]
+) -> Any:
+    """Convert the outermost objects in JSON *data* that stand for a model.
+
+    :param convert: Receives the models that *annotations* allow at that place, and the object.
+    """
     if not annotations or not isinstance(data, dict | list):
         return data
     alternatives = [
@@ -102,20 +122,11 @@ def _rename_keys(annotations: Sequence[Any], data: Any) -> Any:
     ]
     item_annotations = [argument for alternative in alternatives for argument in get_args(alternative)]
     if isinstance(data, list):
-        return [_rename_keys(item_annotations, item) for item in data]
+        return [convert_model_data(item_annotations, item, convert) for item in data]
     models = [alternative for alternative in alternatives if _is_model(alternative)]
     if not models:
-        return {key: _rename_keys(item_annotations, item) for key, item in data.items()}
-    model = max(
-        models, key=lambda alternative: len(get_attributes_by_json_key(alternative).keys() & data.keys())
-    )
-    renamed = {}
-    for key, item in data.items():
-        if name := get_attributes_by_json_key(model).get(key):
-            renamed[get_input_key(model, name)] = _rename_keys([model.model_fields[name].annotation], item)
-        else:
-            renamed[key] = item
-    return renamed
+        return {key: convert_model_data(item_annotations, item, convert) for key, item in data.items()}
+    return convert(models, data)
 
 
 def _iter_alternatives(annotation: Any) -> Iterator[Any]:

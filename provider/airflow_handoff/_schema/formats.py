@@ -72,6 +72,8 @@ EARLY_CALLBACKS = Format("queue of early callbacks", 1)
 #: The resume kwargs of ``@task.asking``. Version 2 adds the digests of questions and of recovered answers.
 #: Version 3 adds the twins of a question and recovered timeouts, and is written only if it has any.
 CONVERSATION = Format("state of a @task.asking function", 3)
+#: Another of these kwargs, with the questions of each finished ``once()``. Earlier releases ignore it.
+PASSED_QUESTIONS = Format("questions of a finished once()", 1)
 ONCE_RESULT = Format("result of once()", 1)
 OUTCOME = Format("outcome XCom", 1)
 #: Version 2 replaces ``withholds`` with ``absent``, and is written only if that lists a task.

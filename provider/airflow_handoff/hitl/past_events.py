@@ -18,7 +18,7 @@ from airflow_handoff.hitl.validation import Accepted
 from airflow_handoff.hitl.verdict import Counted, evaluate_event
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Iterable, Mapping, Sequence
 
 
 #: A delegation's end time is exclusive, so it must be later than the answer.
@@ -35,6 +35,7 @@ _OPTIONAL_FIELDS = (
     "is_cleared",
     "question_number",
     "call_name",
+    "once_names",
     "is_repeated",
     "is_correction",
     "rejects",
@@ -57,6 +58,7 @@ class PastEvent:
     :param is_cleared: Whether the task has been cleared since.
     :param question_number: The round or the position of the ``ask()`` call, if it is known.
     :param call_name: The digest of that call's name.
+    :param once_names: The digests of the names of the ``once()`` calls around it, if any are recorded.
     :param is_repeated: Whether an earlier call showed the same question at the time.
     :param is_correction: Whether the answer has changed a form value.
     :param rejects: Whether the answer has rejected the request or its round, by the rules at the time.
@@ -74,6 +76,7 @@ class PastEvent:
     is_cleared: bool = False
     question_number: int | None = None
     call_name: str | None = None
+    once_names: Sequence[str] | None = None
     is_repeated: bool = False
     is_correction: bool = False
     rejects: bool = False

@@ -24,7 +24,8 @@ def select_replies(unused_replies: Sequence[PastEvent], state: RequestState, cal
     matching = [
         reply for reply in unused_replies if reply.identifies_question and reply.matches_question(state)
     ]
-    named = [reply for reply in matching if reply.call_name == call.name]
+    in_same_once = [reply for reply in matching if reply.once_names in (None, call.once_names)]
+    named = [reply for reply in in_same_once if reply.call_name == call.name]
     unidentified = [reply for reply in matching if reply.call_name is None]
     if not named:
         return unidentified

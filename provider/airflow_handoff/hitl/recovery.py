@@ -31,12 +31,14 @@ class Call:
     :param position: Its number, starting at 1.
     :param is_named: Whether the name differs from the subject, which may change.
     :param earlier_answers: The answers that the function's earlier calls have returned.
+    :param once_names: The digests of the names of the ``once()`` calls around it, if there are any.
     """
 
     name: str
     position: int
     is_named: bool
     earlier_answers: Sequence[Answer] = ()
+    once_names: Sequence[str] | None = None
 
     @classmethod
     def from_records(cls, record: QuestionRecord, answered: Sequence[QuestionRecord]) -> Call:
@@ -48,6 +50,7 @@ class Call:
             earlier_answers=[
                 Answer.model_validate(earlier["answer"]) for earlier in answered if earlier["answer"]
             ],
+            once_names=record.get("once_names"),
         )
 
 

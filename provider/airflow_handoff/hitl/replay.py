@@ -6,7 +6,7 @@ The SDKs implement the same comparison. ``sdks/questions.yaml`` has the examples
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any, TypedDict
 
 from airflow_handoff._schema import formats
@@ -14,6 +14,8 @@ from airflow_handoff.hitl.digest import hash_value
 from airflow_handoff.hitl.question_parts import MAX_DEPTH, find_json_problems, has_huge_number
 
 _EXACT_COPY_KEY = "conversation"
+#: The resume argument with the questions of each finished ``once``.
+PASSED_KEY = "passed"
 
 
 class QuestionRecord(TypedDict, total=False):
@@ -26,7 +28,11 @@ class QuestionRecord(TypedDict, total=False):
     #: This and the digest of the subject and the body are missing in format version 1.
     subject: str
     digest: str
-    #: Present only if a replay has given the answer to a call with another subject or body.
+    #: The digest of the form's initial values, if it has fields.
+    values_digest: str
+    #: The digests of the names of the ``once`` calls around it, outermost first, if there are any.
+    once_names: list[str]
+    #: Present only if a replay has given the answer to a call that did not match exactly.
     is_change_reported: bool
     #: The earlier calls that had the same name, subject and body in the run that asked this question.
     twins: list[int]
@@ -53,14 +59,29 @@ def serialize_progress(progress: Progress) -> dict[str, Any]:
 
     They repeat the answers and the results of ``once`` as text, because databases reorder the keys of JSON
     objects and rewrite numbers. A question that shows such a value would otherwise change.
+
+    The questions of a finished ``once`` are stored apart. After a rollback, an earlier release would
+    otherwise give their answers to the next questions.
     """
-    answers = [record["answer"] for record in progress["answered"]]
+    finished_names = {hash_name(name) for name in progress["done"]}
+    answered = []
+    passed = []
+    for index, record in enumerate(progress["answered"]):
+        if is_inside_once(record, finished_names):
+            passed.append({"index": index, "record": record})
+        else:
+            answered.append(record)
+    answers = [record["answer"] for record in answered]
     exact_copy = {"version": _choose_format_version(progress), "answers": answers, "done": progress["done"]}
-    return {
+    kwargs = {
         **progress,
+        "answered": answered,
         "done": _make_storable(progress["done"]),
         _EXACT_COPY_KEY: json.dumps(exact_copy),
     }
+    if passed:
+        kwargs[PASSED_KEY] = json.dumps({"version": formats.PASSED_QUESTIONS.version, "questions": passed})
+    return kwargs
 
 
 def _choose_format_version(progress: Progress) -> int:
@@ -102,7 +123,25 @@ def parse_progress(kwargs: Mapping[str, Any]) -> Progress:
         progress["done"] = exact_copy["done"]
         for record, answer in zip(progress["answered"], exact_copy["answers"], strict=True):
             record["answer"] = answer
+    progress["answered"] = insert_passed_questions(progress["answered"], kwargs.get(PASSED_KEY))
     return progress
+
+
+def insert_passed_questions(answered: Sequence[QuestionRecord], passed: str | None) -> list[QuestionRecord]:
+    """Return all answered questions in order, given the two resume arguments that have them."""
+    records = list(answered)
+    if passed is None:
+        return records
+    content = json.loads(passed)
+    formats.PASSED_QUESTIONS.check_version(content)
+    for question in content["questions"]:
+        records.insert(question["index"], question["record"])
+    return records
+
+
+def is_inside_once(record: QuestionRecord, once_names: Collection[str]) -> bool:
+    """Return whether a question was asked inside a ``once`` whose name has one of these digests."""
+    return any(name in once_names for name in record.get("once_names", ()))
 
 
 def build_record(
@@ -128,7 +167,9 @@ def describe_identity_change(recorded: QuestionRecord, current: QuestionRecord) 
 
 
 def describe_content_change(recorded: QuestionRecord, current: QuestionRecord) -> str | None:
-    """Describe a change of the subject or the body. A record without a digest matches any content."""
+    """Describe a change of the subject, the body or the ``once`` around it, as far as they are recorded."""
+    if not _is_in_same_once(recorded, current):
+        return f"{recorded['name']!r} was asked inside a once() with another name."
     if recorded.get("digest") in (None, current["digest"]):
         return None
     if recorded["subject"] != current["subject"]:
@@ -136,14 +177,30 @@ def describe_content_change(recorded: QuestionRecord, current: QuestionRecord) -
     return f"the body of {current['subject']!r} is not the one that was shown."
 
 
+def _is_in_same_once(recorded: QuestionRecord, current: QuestionRecord) -> bool:
+    return recorded.get("once_names") in (None, current.get("once_names"))
+
+
+def has_same_values(recorded: QuestionRecord, current: QuestionRecord) -> bool:
+    """Return whether two forms start with the same values. A record without their digest matches any."""
+    return recorded.get("values_digest") in (None, current.get("values_digest"))
+
+
+def has_differed_before(recorded: QuestionRecord) -> bool:
+    """Return whether an earlier replay has given the answer to a call that did not match exactly."""
+    return "is_change_reported" in recorded
+
+
 def hash_name(name: str) -> str:
     """Identify a call in the audit log, which must not have its subject unless snapshots are on."""
     return hash_value(name)[:32]
 
 
-def shows_same_text(first: QuestionRecord, second: QuestionRecord) -> bool:
-    """Return whether two questions have the same name, subject and body."""
-    return (first["name"], first.get("digest")) == (second["name"], second.get("digest"))
+def shows_same_text(recorded: QuestionRecord, current: QuestionRecord) -> bool:
+    """Return whether two questions have the same name, subject and body, inside the same ``once``."""
+    if not _is_in_same_once(recorded, current):
+        return False
+    return (recorded["name"], recorded.get("digest")) == (current["name"], current.get("digest"))
 
 
 def find_moved_question(

@@ -24,10 +24,11 @@ from airflow_handoff._request.call_recovery import UnusedReplies
 from airflow_handoff._request.once import compute_result, run_once
 from airflow_handoff._request.runner import RequestRunner
 from airflow_handoff._request.turns import Turns
-from airflow_handoff._results import modelform
+from airflow_handoff._results import form_secrets, modelform
 from airflow_handoff._results.form_models import FilledForm, prepare_returned_forms
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.errors import AirflowFailException
+from airflow_handoff.compat.suspension import update_resume_kwargs
 from airflow_handoff.compat.taskflow import DecoratedOperator
 from airflow_handoff.exceptions import HandoffError, InvalidQuestion
 from airflow_handoff.hitl import replay
@@ -61,6 +62,10 @@ log = logging.getLogger(__name__)
 
 #: How long a call from another thread waits for one that matches the answered question exactly.
 _MATCH_SECONDS = 3.0
+#: How long a task that suspends waits for a ``once()`` in another thread, which may never finish.
+_FINISH_SECONDS = 300.0
+#: The digests of the names of the ``once()`` calls around the running code, outermost first.
+_ONCE_NAMES = contextvars.ContextVar[tuple[str, ...]]("airflow_handoff_once_names", default=())
 _READ_DATA_ONCE = 'Read data that can change in once(), as in invoices = once("load", read_invoices).'
 
 
@@ -127,7 +132,10 @@ class Conversation:
     :param finish_latest: Finishes the latest request, after its answer has passed validation.
     :param once_results: The results of :func:`once`, by name.
     :param used_once_names: The names that this replay has passed to :func:`once`.
-    :param calls: What each call of this replay has shown, with the initial values of its form.
+    :param recovered_questions: Those inside a ``once`` of an earlier attempt, until they join *answered*.
+    :param asked: The question with which this replay suspends the task.
+    :param fill_form: Builds the model of the latest question's form, if it has one.
+    :param calls: What each call of this replay has shown, with the initial values of its form, by position.
     :param failure: An error that fails the task even if the function catches it.
     """
 
@@ -138,14 +146,18 @@ class Conversation:
     finish_latest: Callable[[], Any] | None = None
     once_results: dict[str, Any] = field(default_factory=dict)
     position: int = 0
-    suspended: bool = False
-    model: type[BaseModel] | None = None
+    recovered_questions: list[QuestionRecord] = field(default_factory=list)
+    asked: QuestionRecord | None = None
+    fill_form: Callable[[Mapping[str, Any]], FilledForm] | None = None
     used_once_names: set[str] = field(default_factory=set)
     reported_mistakes: set[str] = field(default_factory=set)
-    calls: list[tuple[QuestionRecord, str]] = field(default_factory=list)
+    calls: dict[int, tuple[QuestionRecord, str]] = field(default_factory=dict)
     filled_forms: list[FilledForm] = field(default_factory=list)
     failure: Exception | None = None
     turns: Turns = field(default_factory=Turns)
+
+    def __post_init__(self) -> None:
+        self._finished_once_names = {replay.hash_name(name) for name in self.once_results}
 
     def call_function(self) -> Any:
         """Run the task's function."""
@@ -153,9 +165,18 @@ class Conversation:
             return call_decorated_function(self.operator, self.runner.context)
         except BaseException as error:
             member = self.turns.unwrap_group(error)
+            self._save_late_results(member)
             if member is error:
                 raise
             raise member from member.__cause__
+
+    def _save_late_results(self, error: BaseException) -> None:
+        """Let each ``once()`` in another thread finish before the task suspends, and keep its result."""
+        if self.asked is None:
+            return
+        self.turns.wait_for_once_calls(_FINISH_SECONDS)
+        self._save_progress(self.asked)
+        update_resume_kwargs(error, self.runner.extra_kwargs)
 
     def ask(self, name: str | None, question: Question, strict: bool | None) -> AskedAnswer:
         """Return the recorded answer, or suspend the task."""
@@ -163,15 +184,15 @@ class Conversation:
             return self._answer_question(name, question, strict)
 
     def _answer_question(self, name: str | None, question: Question, strict: bool | None) -> AskedAnswer:
-        params = modelform.convert_form_to_params(question.form)
-        current = replay.build_record(name, question.subject, question.body, question.options, params)
+        params = form_secrets.build_params_with_optional_secrets(question.form)
+        current = _build_record(name, question, params)
         if self.turns.is_other_thread:
             self._let_matching_calls_pass(current, strict)
         if self.failure is not None:
             raise self.failure
-        self.position += 1
-        self.model = _find_form_model(question.form)
-        self.calls.append((current, _describe_initial_values(params)))
+        self._advance_position()
+        self.fill_form = _find_form_filler(question.form)
+        self.calls[self.position] = (current, _describe_initial_values(params))
         if self.position > len(self.answered):
             self._ask_now(current | self._find_twins(), Question(**{**question.said(), "form": params}))
         entry = self.answered[self.position - 1]
@@ -181,9 +202,9 @@ class Conversation:
         is_latest = self.position == len(self.answered)
         answer = Answer.model_validate(copy.deepcopy(entry["answer"]))
         form: Any = dict(answer.params_input)
-        if self.model is not None:
+        if self.fill_form is not None:
             try:
-                filled_form = FilledForm(self.model, form)
+                filled_form = self.fill_form(form)
             except ValueError as error:
                 if answer.respondent is None:  # The defaults applied on timeout are invalid.
                     raise HumanTimeout(self.operator.task_id, str(error)) from None
@@ -198,10 +219,28 @@ class Conversation:
         asked_answer._strict = strict
         return asked_answer
 
+    def _find_unread_questions(self) -> dict[int, QuestionRecord]:
+        """Return the answered questions that this replay must still repeat, by position."""
+        remaining = enumerate(self.answered[self.position :], start=self.position + 1)
+        return {
+            position: record
+            for position, record in remaining
+            if not replay.is_inside_once(record, self._finished_once_names)
+        }
+
+    def _advance_position(self) -> None:
+        """Move to the next question, past those of a finished ``once()``."""
+        if unread := self._find_unread_questions():
+            self.position = min(unread)
+            return
+        self.answered += self.recovered_questions
+        self.recovered_questions = []
+        self.position = len(self.answered) + 1
+
     def _let_matching_calls_pass(self, current: QuestionRecord, strict: bool | None) -> None:
         """Wait while the next answer may belong to a call in another thread, because threads race."""
-        while self.failure is None and self.position < len(self.answered):
-            seconds = _choose_wait(current, self.answered[self.position :], strict)
+        while self.failure is None and (unread := self._find_unread_questions()):
+            seconds = _choose_wait(current, list(unread.values()), strict)
             if not seconds or not self._wait_for_next_position(seconds):
                 return
 
@@ -231,8 +270,10 @@ class Conversation:
         if content_change and strict is None and not recorded.get("is_change_reported"):
             self._report_change(content_change)
             recorded["is_change_reported"] = True
-        elif content_change:
+        elif content_change or not replay.has_same_values(recorded, current):
             recorded.setdefault("is_change_reported", False)
+        if "once_names" in current:  # Earlier releases did not record them.
+            recorded["once_names"] = current["once_names"]
 
     def _report_change(self, change: str) -> None:
         log.warning(
@@ -264,11 +305,6 @@ class Conversation:
 
     def call_once(self, name: str, function: Callable[[], Any]) -> Any:
         """Return a copy of the recorded result, after calling *function* if there is none."""
-
-        def compute_value() -> Any:
-            with self.turns.pause_turn():
-                return compute_result(name, function)
-
         with self.turns.lock_name(name), self.turns.take_turn():
             if name in self.used_once_names:
                 self.report_mistake(
@@ -277,18 +313,48 @@ class Conversation:
                     "use a result twice, keep it in a variable."
                 )
             if name not in self.once_results:
-                result = run_once(self.runner.context, self.operator.retries, name, compute_value)
-                self.once_results[name] = result
+                self.once_results[name] = self._compute_or_recover_result(name, function)
             self.used_once_names.add(name)
             return copy.deepcopy(self.once_results[name])
 
+    def _compute_or_recover_result(self, name: str, function: Callable[[], Any]) -> Any:
+        """Call the function of a ``once()``, unless an earlier attempt has stored its result."""
+        once_name = replay.hash_name(name)
+        is_recovered = True
+
+        def compute_value() -> Any:
+            nonlocal is_recovered
+            is_recovered = False
+            token = _ONCE_NAMES.set((*_ONCE_NAMES.get(), once_name))
+            try:
+                with self.turns.pause_turn():
+                    value = compute_result(name, function)
+            finally:
+                _ONCE_NAMES.reset(token)
+            self._check_once_complete(once_name)
+            return value
+
+        result = run_once(self.runner.context, self.operator.retries, name, compute_value)
+        self._finished_once_names.add(once_name)
+        if is_recovered:
+            self.recovered_questions += self.unused_replies.take_questions_inside(once_name)
+        return result
+
+    def _check_once_complete(self, once_name: str) -> None:
+        """Fail if the function of a ``once()`` has returned without an answer, which would be passed over."""
+        if self.asked is not None and replay.is_inside_once(self.asked, [once_name]):
+            self._fail_for_caught_suspension()
+        for position, record in self._find_unread_questions().items():
+            if replay.is_inside_once(record, [once_name]):
+                self._fail_for_unread_question(position)
+
     def _find_twins(self) -> QuestionRecord:
         """Describe the earlier calls of this replay that look like the latest."""
-        current, current_values = self.calls[-1]
+        current, current_values = self.calls[self.position]
         twins = {
             position: (record["options"], values)
-            for position, (record, values) in enumerate(self.calls[:-1], start=1)
-            if replay.shows_same_text(record, current)
+            for position, (record, values) in self.calls.items()
+            if position < self.position and replay.shows_same_text(record, current)
         }
         if not twins:
             return QuestionRecord()
@@ -327,7 +393,7 @@ class Conversation:
 
     def _save_progress(self, asked: QuestionRecord) -> None:
         """Save the answers so far and the current question in the resume kwargs."""
-        self.suspended = True
+        self.asked = asked
         known = self.unused_replies.serialize()
         progress = Progress(answered=self.answered, asked=asked, known=known, done=self.once_results)
         self.runner.extra_kwargs = replay.serialize_progress(progress)
@@ -347,41 +413,61 @@ class Conversation:
         """
         if self.failure is not None:
             raise self.failure
-        if self.suspended:
-            raise NotAsking(
-                f"Question {self.position} was not asked because the function caught the exception that "
-                "ask() raises to suspend the task. Catch Exception around ask(), not BaseException, "
-                "and do not use a bare except or asyncio.gather(return_exceptions=True)."
-            )
-        if self.position < len(self.answered):
-            missing = self.answered[self.position]["name"]
-            raise QuestionsChanged(self.position + 1, f"{missing!r} is no longer asked.")
+        if self.asked is not None:
+            self._fail_for_caught_suspension()
+        if unread := self._find_unread_questions():
+            self._fail_for_unread_question(min(unread))
+
+    def _fail_for_caught_suspension(self) -> NoReturn:
+        raise NotAsking(
+            f"Question {self.position} was not asked because the function caught the exception that "
+            "ask() raises to suspend the task. Catch Exception around ask(), not BaseException, "
+            "and do not use a bare except or asyncio.gather(return_exceptions=True)."
+        )
+
+    def _fail_for_unread_question(self, position: int) -> NoReturn:
+        name = self.answered[position - 1]["name"]
+        self.failure = QuestionsChanged(position, f"{name!r} is no longer asked.")
+        raise self.failure
+
+
+def _build_record(name: str | None, question: Question, params: Mapping[str, Any]) -> QuestionRecord:
+    record = replay.build_record(name, question.subject, question.body, question.options, params)
+    if params:
+        record["values_digest"] = form_secrets.hash_public_values(params)
+    if once_names := _ONCE_NAMES.get():
+        record["once_names"] = list(once_names)
+    return record
 
 
 def _choose_wait(current: QuestionRecord, remaining: Sequence[QuestionRecord], strict: bool | None) -> float:
     """Return how many seconds a call waits before it takes the first of the *remaining* answers."""
     recorded, *later_records = remaining
-    has_same_identity = replay.describe_identity_change(recorded, current) is None
-    if has_same_identity and replay.describe_content_change(recorded, current) is None:
+    # A call that would fail the task or take another's answer lets one with a new timestamp go first.
+    longest_wait = 2 * _MATCH_SECONDS
+    if replay.describe_identity_change(recorded, current):
+        return longest_wait
+    later_twins = [later for later in later_records if replay.shows_same_text(later, current)]
+    if replay.describe_content_change(recorded, current):
+        if strict or later_twins:
+            return longest_wait
+    elif replay.has_same_values(recorded, current):
         return 0
-    if (
-        not has_same_identity
-        or strict
-        or any(replay.shows_same_text(later, current) for later in later_records)
-    ):
-        return 2 * _MATCH_SECONDS  # It would fail the task, so a call with a new timestamp must go first.
-    # No call has matched in an earlier replay either. Waiting again would add up in a long conversation.
-    return 0 if "is_change_reported" in recorded else _MATCH_SECONDS
+    if replay.has_differed_before(recorded):  # Waiting again would add up in a long conversation.
+        return 0
+    if any(replay.has_same_values(later, current) for later in later_twins):
+        return longest_wait
+    return _MATCH_SECONDS
 
 
 def _describe_initial_values(params: Mapping[str, Any]) -> str:
     return repr([getattr(param, "value", param) for param in params.values()])
 
 
-def _find_form_model(form: object) -> type[BaseModel] | None:
+def _find_form_filler(form: object) -> Callable[[Mapping[str, Any]], FilledForm] | None:
     if isinstance(form, BaseModel):
-        return type(form)
-    return form if modelform.is_model(form) else None
+        return lambda values: FilledForm(type(form), form_secrets.restore_secrets(form, values))
+    return partial(FilledForm, form) if modelform.is_model(form) else None
 
 
 _CURRENT: contextvars.ContextVar[Conversation | None] = contextvars.ContextVar(
@@ -451,6 +537,9 @@ def once(name: str, do: Callable[[], Any]) -> Any:
 
     The result survives task retries. Clearing the task discards it. If the worker dies while *do* is
     running, or before its result is stored, the retry calls it again.
+
+    *do* may call :func:`ask`. It then starts again after each answer, until it returns. A side effect
+    before its last question therefore needs a ``once`` of its own.
 
     :param name: Identifies the call when the function runs again. In a loop, each item needs its own name.
     :param do: A side effect that must not be repeated, such as a payment, or a query whose result must
@@ -581,6 +670,6 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
     ) -> Sequence[str]:
         reasons = super()._find_answer_errors(runner, state, answer)
         conversation = _CURRENT.get()
-        if reasons or conversation is None or conversation.model is None:
+        if reasons or conversation is None or conversation.fill_form is None:
             return reasons
-        return arguments.collect_errors(FilledForm, conversation.model, answer.params_input)
+        return arguments.collect_errors(conversation.fill_form, answer.params_input)

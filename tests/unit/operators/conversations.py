@@ -8,7 +8,7 @@ from airflow.sdk import DAG, task
 from dev.harness import ADA, SUSPENDED, WHEN, build_event
 
 from airflow_handoff._schema.keys import Call, XCom
-from airflow_handoff.hitl.replay import hash_name
+from airflow_handoff.hitl.replay import hash_name, parse_progress
 
 
 def reorder_keys(value):
@@ -62,8 +62,9 @@ class AskingRun:
         self.saved_calls.append(
             {
                 "try_number": self.driver.try_number,
-                "question_number": len(self.outcome.kwargs["answered"]) + 1,
+                "question_number": len(parse_progress(self.outcome.kwargs)["answered"]) + 1,
                 "call_name": hash_name(asked["name"]),
+                "once_names": asked.get("once_names"),
                 "is_repeated": asked.get("is_repeated", False),
             }
         )

@@ -13,6 +13,7 @@ from functools import partial
 
 import anyio
 import pytest
+from airflow.sdk import Param
 from tests.unit.operators.conversations import AskingRun
 
 from airflow_handoff._request.turns import Turns
@@ -176,8 +177,8 @@ def waits(monkeypatch):
 
 
 @pytest.mark.parametrize("strict", [None, False, True])
-@pytest.mark.parametrize("has_names", [False, True])
-def test_threads_that_change_their_order_get_their_own_answers(driver, monkeypatch, strict, has_names):
+@pytest.mark.parametrize("difference", ["name", "body", "form"])
+def test_threads_that_change_their_order_get_their_own_answers(driver, monkeypatch, strict, difference):
     """Each thread starts once the one before it is inside ask(), and each replay has another order."""
     orders = iter(["ABC", "CBA", "BCA", "CBA"])
     refunded = []
@@ -192,8 +193,11 @@ def test_threads_that_change_their_order_get_their_own_answers(driver, monkeypat
                 yield
 
     def refund(order):
-        name = order if has_names else None
-        if ask("Allow this refund?", name=name, body=order, options=["Yes", "No"]).choice == "Yes":
+        arguments = {"name": {"name": order, "body": order}, "body": {"body": order}, "form": {}}[difference]
+        if (
+            ask("Allow this refund?", options=["Yes", "No"], form={"order": order}, **arguments).choice
+            == "Yes"
+        ):
             refunded.append(order)
 
     def run_tools():
@@ -206,8 +210,8 @@ def test_threads_that_change_their_order_get_their_own_answers(driver, monkeypat
 
     monkeypatch.setattr(Turns, "take_turn", announce_turn)
     run = AskingRun(driver, run_tools, strict=strict)
-    for _ in "ABC":
-        run.answer("Yes" if run.supervisor.row.body == "A" else "No")
+    for option in ("Yes", "No", "No"):  # The first run asks about A.
+        run.answer(option)
     assert (run.outcome.state, set(refunded), run.notes) == ("success", {"A"}, [])
 
 
@@ -224,3 +228,27 @@ def test_a_lone_thread_with_a_timestamp_waits_once_for_each_answer(driver, monke
     for option in TOOLS:
         run.answer(option)
     assert (run.result, len(waits)) == (list(TOOLS), len(TOOLS))
+
+
+def test_a_lone_thread_with_changing_form_values_waits_once_for_each_answer(driver, monkeypatch, waits):
+    """Initial values may change even in a strict task."""
+    monkeypatch.setattr("airflow_handoff.operators.conversation._MATCH_SECONDS", 0.01)
+    clock = itertools.count()
+
+    def run_tool():
+        return [ask("Allow?", form={"at": next(clock)}, options=TOOLS).choice for _ in TOOLS]
+
+    run = AskingRun(driver, lambda: asyncio.to_thread(run_tool), strict=True)
+    for option in TOOLS:
+        run.answer(option)
+    assert (run.result, len(waits)) == (list(TOOLS), len(TOOLS))
+
+
+def test_the_digest_of_form_values_does_not_depend_on_secrets(driver):
+    """A short secret could be guessed from it."""
+
+    def read_digest(order, secret):
+        form = {"order": order, "password": secret, "pin": Param(secret, type="string", format="password")}
+        return AskingRun(driver, lambda: ask("Allow?", form=form)).outcome.kwargs["asked"]["values_digest"]
+
+    assert read_digest("A", "1234") == read_digest("A", "5678") != read_digest("B", "1234")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from datetime import date
+from datetime import date, timedelta
 from decimal import Decimal
 from random import Random
 from typing import Annotated
@@ -11,10 +11,21 @@ from typing import Annotated
 import pytest
 from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import DAG, task
-from dev.harness import build_event
-from pydantic import AfterValidator, BaseModel, Field, Json, PrivateAttr, SecretStr, create_model
+from dev.harness import TIMEOUT, build_event
+from pydantic import (
+    AfterValidator,
+    AliasChoices,
+    AliasPath,
+    BaseModel,
+    Field,
+    Json,
+    PrivateAttr,
+    SecretStr,
+    create_model,
+)
 from pydantic_core import to_jsonable_python
 from tests.tiers import list_seeds
+from tests.unit.operators.conversations import AskingRun
 from tests.unit.results.row_types import ModelType, published
 
 from airflow_handoff.compat import comms
@@ -107,3 +118,85 @@ def test_the_secret_of_an_instance_must_be_entered(driver, default):
         operator = task.hitl_entry(task_id="enter", form=instance)(lambda: None)().operator
     assert not RequestState.from_kwargs(driver.start(operator).kwargs).question.form["pin"].has_default
     assert submit_form(driver, "asking", instance, {"pin": "typed"}).pin == SecretStr("typed")
+
+
+@pytest.mark.parametrize("decorator", ["hitl_entry", "asking"])
+@pytest.mark.parametrize("extra", ["allow", "ignore", "forbid"])
+@pytest.mark.parametrize(
+    "alias", ["creditLimit", AliasPath("credit", "limit"), AliasChoices(AliasPath("limits", 1))], ids=str
+)
+def test_an_alias_never_brings_back_the_default(driver, decorator, extra, alias):
+    """Also in a nested model."""
+
+    class Limit(BaseModel, extra=extra):
+        limit: int = Field(5000, validation_alias=alias)
+
+    (key,) = Limit.model_json_schema()["properties"]
+    assert submit_form(driver, decorator, published(Limit), {key: 200}).limit == 200
+    outer = published(create_model("Form", rows=(list[Limit], ...)))
+    assert submit_form(driver, decorator, outer, {"rows": [{key: 200}]}).rows[0].limit == 200
+
+
+def test_values_for_overlapping_aliases_are_refused(driver):
+    """One of them would replace the other."""
+    field = (int, Field(1, validation_alias=AliasPath("credit", "limit")))
+    run = AskingRun(driver, lambda: ask("Enter", form=create_model("Form", low=field, high=field)))
+    run.answer(low=2, high=3)
+    assert "'low'" in RequestState.from_kwargs(run.outcome.kwargs).refused[-1].reasons[0]
+
+
+@pytest.mark.compat
+def test_post_execute_reads_an_aliased_model(driver):
+    """It receives what Airflow serializes instead of the model."""
+    model = published(create_model("Form", __base__=Credit, data=(str, "own")))
+    results = []
+    with DAG("d"):
+        decorate = task.hitl_entry(
+            task_id="enter", form=model, post_execute=lambda _, value: results.append(value)
+        )
+        operator = decorate(lambda: None)().operator
+    driver.answer(operator, "OK", creditLimit=200)
+    (result,) = results
+    assert (result.credit_limit, result.data) == (200, "own")
+    assert dict(result) == result.model_dump()
+    assert result == driver.supervisor.xcom("enter") == model(creditLimit=200)
+
+
+class Login(BaseModel):
+    """Has secrets at two depths."""
+
+    host: str
+    pin: SecretStr = Field(min_length=4)
+    replicas: list[Login] = []
+
+
+LOGIN = Login(host="a", pin="pin-a", replicas=[Login(host="b", pin="pin-b"), Login(host="c", pin="pin-c")])
+
+
+def ask_for_login(driver, **arguments):
+    """Start a task that returns the secrets of its answer."""
+
+    def read_pins():
+        form = ask("Connect?", options=["Approve", "Reject"], form=LOGIN, **arguments).form
+        return [login.pin.get_secret_value() for login in (form, *form.replicas)]
+
+    return AskingRun(driver, read_pins)
+
+
+@pytest.mark.parametrize("event", [build_event("Reject"), build_event("Approve", pin=None), TIMEOUT])
+def test_ask_keeps_the_secrets_that_are_not_entered(driver, event):
+    """They are neither shown nor stored."""
+    timeout = timedelta(microseconds=1) if event is TIMEOUT else None
+    run = ask_for_login(driver, defaults="Reject", response_timeout=timeout)
+    assert "pin-" not in f"{run.outcome.kwargs} {run.supervisor.row}"
+    run.resume({**run.outcome.kwargs, "event": event})
+    assert run.result == ["pin-a", "pin-b", "pin-c"]
+
+
+def test_a_secret_in_a_list_stays_with_its_item(driver):
+    """A changed item could be any of them, so its asterisks are refused."""
+    run = ask_for_login(driver)
+    last_replica = LOGIN.replicas[1].model_dump(mode="json")
+    run.answer("Approve", replicas=[last_replica | {"host": "d"}])
+    run.answer("Approve", replicas=[last_replica])
+    assert run.result == ["pin-a", "pin-c"]

@@ -16,7 +16,7 @@ from airflow_handoff._store import answers, dags, records
 from airflow_handoff._store.records import SUSPENDED_STATES, RequestRecord, TaskKey
 from airflow_handoff.compat import secrets
 from airflow_handoff.exceptions import HandoffError, UnknownStateVersion
-from airflow_handoff.hitl import approvers, events, votes
+from airflow_handoff.hitl import approvers, events, replay, votes
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.intake import ACCEPTING_PHASES, WOKEN_PHASES, TaskPhase
 from airflow_handoff.hitl.masking import build_form_masker
@@ -265,17 +265,24 @@ class StoredRequest:
         """The number of the round or of the ``ask()`` call, starting at 1."""
         if self.state is None:
             return 1
-        earlier_calls = self._read_resume_argument("answered")
-        return self.state.round + (len(earlier_calls) if isinstance(earlier_calls, list) else 0)
+        return self.state.round + len(self._list_answered_calls())
+
+    def _list_answered_calls(self) -> list[replay.QuestionRecord]:
+        answered = self._read_resume_argument("answered")
+        if not isinstance(answered, list):
+            return []
+        # A subclass can store its own values under these names.
+        with contextlib.suppress(LookupError, TypeError, ValueError):
+            return replay.insert_passed_questions(answered, self._read_resume_argument(replay.PASSED_KEY))
+        return answered
 
     @property
     def call(self) -> Call | None:
         """The ``ask()`` call that is open, if the request belongs to one."""
         asked = self._read_resume_argument("asked")
-        answered = self._read_resume_argument("answered")
         # A subclass can store its own values under these names.
         with contextlib.suppress(LookupError, TypeError, ValueError):
-            return Call.from_records(asked, answered)
+            return Call.from_records(asked, self._list_answered_calls())
         return None
 
     def compute_resume_wait(self, now: datetime, resume_delay: timedelta) -> float:
