@@ -154,8 +154,8 @@ class Deployment:
         self._original_users.clear()
 
     def delete_user_settings(self):
-        """Delete the delegations and link revocations, which apply to every Dag."""
-        keys = ["handoff_delegations", "handoff_ended_links"]
+        """Delete the delegations, link revocations and reservations, which apply to every Dag."""
+        keys = ["handoff_delegations", "handoff_ended_links", "handoff_reservations"]
         with create_session(scoped=False) as session:
             session.execute(delete(Variable).where(Variable.key.in_(keys)))
 

@@ -69,6 +69,7 @@ SQL_PATHS = (
     "tests/model/test_file_parts.py",
     "tests/model/test_history.py",
     "tests/model/test_requester.py",
+    "tests/model/test_reservations.py",
     "tests/model/test_woken_tasks.py::test_answer_keeps_a_queued_task",
 )
 

@@ -78,7 +78,9 @@ READS = [
     Read("/inbox", "view=all", PENDING, READERS),
     Read("/next", "", "task_id=purchase", APPROVERS),
     Read("/badge.svg", "fresh=1", ">1<", APPROVERS),
+    Read("/changes", RUN + "&task_id=purchase", "has changed", READERS),
     Read("/progress", RUN, PENDING, APPROVERS),
+    Read("/progress/next", RUN, "task_id=purchase", APPROVERS),
     Read("/progress", "dag_id={dag_id}&run_id=R", "has finished", READERS),
     Read("/history", "", DECIDED, READERS),
     Read("/history", "dag={dag_id}", DECIDED, READERS),
@@ -136,7 +138,10 @@ def read_content(response):
 @pytest.mark.parametrize("read", READS, ids=lambda read: f"{read.route}?{read.query}")
 def test_only_permitted_roles_get_the_data(airflow, url_values, read):
     url = f"/handoff{read.route}?{read.query}".format(**url_values)
-    responses = {user: airflow.call(user, "GET", url, follow_redirects=False) for user in (None, *LOGGED_IN)}
+    responses = {}
+    for user in (None, *LOGGED_IN):
+        responses[user] = airflow.call(user, "GET", url, follow_redirects=False)
+        airflow.delete_user_settings()  # The next user would pass over a reserved request.
     assert {user for user, response in responses.items() if read.text in read_content(response)} == read.users
 
 

@@ -67,6 +67,7 @@ DELEGATIONS = Format("list of delegations", 1)
 #: An item of that list. Version 2 starts in the future. It has ``end`` instead of ``until``, so that earlier
 #: releases skip it as invalid instead of applying it at once.
 DELEGATION = Format("delegation", 2)
+RESERVATIONS = Format("list of reservations", 1)
 REVOKED_LINKS = Format("list of revoked links", 1)
 EARLY_CALLBACKS = Format("queue of early callbacks", 1)
 #: The resume kwargs of ``@task.asking``. Version 2 adds the digests of questions and of recovered answers.

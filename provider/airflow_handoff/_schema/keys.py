@@ -47,6 +47,7 @@ class Variable:
 
     DELEGATIONS = "handoff_delegations"
     FIRST_LOGINS = "handoff_first_logins"
+    RESERVATIONS = "handoff_reservations"
     REVOKED_LINKS = "handoff_ended_links"
     #: A prefix, followed by a hash of the callback's address.
     EARLY_CALLBACKS = "handoff_callback_"

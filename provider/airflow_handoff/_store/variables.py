@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
 
+from airflow_handoff._store.sql import borrow_session
 from airflow_handoff.exceptions import HandoffError
 
 if TYPE_CHECKING:
@@ -139,6 +141,53 @@ def _update_in_session(
     else:
         row.set_val(value)
     session.flush()
+
+
+class VariableSnapshot:
+    """A Variable as one transaction has read it. Unlike :func:`update_variable`, reading takes no lock."""
+
+    def __init__(self, session: Session, name: str) -> None:
+        from airflow.models.variable import Variable
+        from sqlalchemy import select
+
+        self._session = session
+        self._name = name
+        self._row: Any = session.scalar(select(Variable).where(Variable.key == name))
+        #: ``None`` if the Variable does not exist or cannot be decrypted.
+        self.value: str | None = None if self._row is None else self._row.get_val()
+
+    def replace_if_unchanged(self, value: str) -> bool:
+        """Write *value* and return ``True``, unless another transaction has written the Variable first."""
+        from airflow.models.variable import Variable
+        from sqlalchemy import update
+
+        new_row: Any = Variable(key=self._name, val=value, description=_DESCRIPTION)  # type: ignore[no-untyped-call]
+        if self._row is None:
+            return self._insert_row(new_row)
+        table = new_row.__table__
+        statement = update(table).where(table.c.id == self._row.id, table.c.val == self._row._val)
+        statement = statement.values(val=new_row._val, is_encrypted=new_row.is_encrypted)
+        return self._session.connection().execute(statement).rowcount == 1
+
+    def _insert_row(self, row: Any) -> bool:
+        from sqlalchemy.exc import IntegrityError
+
+        self._session.add(row)
+        try:
+            self._session.flush()
+        except IntegrityError:
+            self._session.rollback()
+            return False
+        return True
+
+
+@contextlib.contextmanager
+def open_snapshot(name: str) -> Iterator[VariableSnapshot]:
+    """Read a Variable in a new transaction, which is committed at the end of the context."""
+    from airflow.utils.session import create_session
+
+    with create_session(scoped=False) as session, borrow_session(session):
+        yield VariableSnapshot(session, name)
 
 
 def _decrypt_value(row: Any) -> str | None:

@@ -14,7 +14,7 @@ from fastapi.exceptions import RequestValidationError
 from fastapi.routing import APIRouter
 from starlette.concurrency import run_in_threadpool
 from starlette.exceptions import HTTPException
-from starlette.responses import RedirectResponse
+from starlette.responses import JSONResponse, RedirectResponse
 from starlette.staticfiles import StaticFiles
 from starlette.types import ASGIApp
 
@@ -27,16 +27,24 @@ from airflow_handoff.server.caller import Client, LoopIteration, User
 from airflow_handoff.server.errors import ApiError, register_database_error_handlers
 from airflow_handoff.server.pages import failures, forms, link, out_of_office, progress, users
 from airflow_handoff.server.pages.drafts import browser_storage, form_input
-from airflow_handoff.server.pages.html import SecurityHeaders, build_page_url, get_base_path, render_page
-from airflow_handoff.server.pages.inbox import export, history, lists
+from airflow_handoff.server.pages.html import (
+    SecurityHeaders,
+    build_page_url,
+    get_base_path,
+    join_query,
+    render_page,
+)
+from airflow_handoff.server.pages.inbox import export, history, lists, one_by_one
+from airflow_handoff.server.pages.inbox.list_query import read_position
 from airflow_handoff.server.pages.localization import read_browser_formats
-from airflow_handoff.server.pages.request import downloads, receipt, view
+from airflow_handoff.server.pages.request import changes, downloads, receipt, view
 from airflow_handoff.server.scope import RETURN_COOKIE
 from airflow_handoff.server.services.answers import withdrawal
 from airflow_handoff.server.services.answers.answer import AnswerService
 from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users import reassignments
+from airflow_handoff.server.services.users.reservations import Reviewer
 from airflow_handoff.server.services.users.respondents import can_verify_user
 
 if TYPE_CHECKING:
@@ -47,6 +55,8 @@ log = logging.getLogger(__name__)
 router = APIRouter()
 #: The path at which Airflow mounts the plugin.
 MOUNT_PATH = "/handoff"
+#: A script that fetches a request page sends this, because the user has not opened the request.
+_POLL_HEADER = "Handoff-Poll"
 
 
 async def _parse_task_key(
@@ -82,20 +92,24 @@ async def _load_readable_request(task_key: TaskKey, user: BaseUser) -> StoredReq
 def _render_request_page(
     request: Request, stored_request: StoredRequest, user: BaseUser, status: int = 200, **content: Any
 ) -> Response:
-    answered_request = stored_request if receipt.has_answered(stored_request, user) else None
-    navigation = lists.build_navigation(request, answered_request)
+    is_answered = receipt.has_answered(stored_request, user)
+    navigation = one_by_one.build_navigation(request, stored_request, is_answered=is_answered)
+    position = navigation.position if navigation else None
     csrf_token = forms.create_csrf_token(f"user:{user.get_id()}")
-    action = "&".join(filter(None, (build_page_url(request, stored_request.record), navigation.get("list"))))
+    action = join_query(build_page_url(request, stored_request.record), position)
     formats = read_browser_formats(request)
     page = view.build_page(
         stored_request, user, formats, action=action, mark=csrf_token, navigation=navigation, **content
     )
     page |= view.build_account_content(page, user)
-    page["is_answered"] = answered_request is not None
-    if answered_request and not (page.get("notice") or {}).get("back"):
-        page["follow"] = progress.build_follow_links(
-            request, user, page.get("notice"), navigation.get("list")
-        )
+    page["is_answered"] = is_answered
+    if is_answered and not (page.get("notice") or {}).get("back"):
+        page["follow"] = progress.build_follow_links(request, user, page.get("notice"), position)
+    if "form" in page and not page["read_only"]:
+        page["poll_url"] = changes.build_poll_url(request, stored_request)
+        is_awaited = page["disabled"].is_awaited and not receipt.has_latest_answer(stored_request, user)
+        if is_awaited and _POLL_HEADER not in request.headers:
+            page["is_taken"] = Reviewer(user).reserve_request(stored_request)
     return render_page(
         request,
         view.choose_template(page),
@@ -121,6 +135,14 @@ async def answer_page(request: Request, task_key: TaskKeyParam, user: User, sent
     return await run_in_threadpool(
         _render_request_page, request, stored_request, user, notice=notice, has_run_changed=has_run_changed
     )
+
+
+@router.get("/changes")
+async def report_change(task_key: TaskKeyParam, user: User, version: str = "") -> Response:
+    """Say whether a request has closed or changed since a page showed this version of it."""
+    await _require_read_access(task_key, user)
+    change = await run_in_threadpool(changes.read_change, task_key, version)
+    return JSONResponse(change._asdict())
 
 
 @router.get("/record")
@@ -218,19 +240,26 @@ def _redirect_after_answer(
 ) -> Response:
     """Stay with the run, except during "Review one by one". A table stays open for its receipt."""
     page_url = build_page_url(request, stored_request.record)
-    position = lists.build_navigation(request).get("list")
+    position = read_position(request)
+    position_query = position.encode_position(left="") if position else None
     draft_key = browser_storage.build_storage_key(stored_request.record, user)
     run = (stored_request.record.dag_id, stored_request.record.run_id)
     if stored_request.state and stored_request.state.table:
+        Reviewer(user).release_request(stored_request)
         notice = forms.build_notice_query(user, "Answer saved.", forget=draft_key, run=run)
-        return RedirectResponse("&".join(filter(None, (page_url, position, notice))), 303)
+        return RedirectResponse(join_query(page_url, position_query, notice), 303)
     text = receipt.confirm_answer(stored_request, answer, read_browser_formats(request))
     notice = forms.build_notice_query(user, "Answer saved:", text, draft_key, page_url, run)
-    if lists.is_reviewing_list(request):
-        return RedirectResponse(f"{get_base_path(request)}/next?{position}&{notice}", 303)
-    if position and (next_request := progress.find_next_request(user, *run)):
+    if position is None:
+        Reviewer(user).release_request(stored_request)
+        return RedirectResponse(join_query(page_url, notice), 303)
+    # Choosing the next request ends the reservation of this one.
+    if position.review:
+        next_url = one_by_one.build_next_url(request, position, stored_request, is_awaited=False)
+        return RedirectResponse(join_query(next_url, notice), 303)
+    if next_request := progress.reserve_next_request(user, *run, position):
         page_url = build_page_url(request, next_request.record)
-    return RedirectResponse("&".join(filter(None, (page_url, position, notice))), 303)
+    return RedirectResponse(join_query(page_url, position_query, notice), 303)
 
 
 def _render_with_input(
@@ -361,6 +390,7 @@ def build_pages_app() -> ASGIApp:
         router,
         link.router,
         lists.router,
+        one_by_one.router,
         export.router,
         out_of_office.router,
         progress.router,

@@ -74,6 +74,11 @@ def build_page_query(record: RequestRecord) -> str:
     )
 
 
+def join_query(*parts: str | None) -> str:
+    """Join the parts of a query string, the first of which may be a URL. Empty parts are left out."""
+    return "&".join(filter(None, parts))
+
+
 def render_template(template: str, **values: object) -> str:
     """Render a template."""
     # A page can show one change in several places.

@@ -16,6 +16,7 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms, users
 from airflow_handoff.server.pages.html import get_base_path, render_page
 from airflow_handoff.server.pages.inbox import lists
+from airflow_handoff.server.pages.inbox.list_query import ListQuery
 from airflow_handoff.server.pages.localization import (
     parse_date_range,
     read_browser_formats,
@@ -102,7 +103,7 @@ def _render_delegations(request: Request, user: BaseUser, status: int = 200, **c
         **users.build_header_context(user),
         **content,
         titles=lists.TITLES,
-        query=lists.ListQuery(),
+        query=ListQuery(),
         given=outgoing,
         received=incoming,
         may_delegate=may_delegate,

@@ -2,22 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 from urllib.parse import urlencode
 
 from fastapi import Query, Request, Response
-from fastapi.responses import JSONResponse
+from fastapi.responses import JSONResponse, RedirectResponse
 from fastapi.routing import APIRouter
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import records
-from airflow_handoff._store.inbox import RequestFilters
+from airflow_handoff._store.inbox import RequestFilters, RequestKey
 from airflow_handoff._text import shorten_text
 from airflow_handoff.hitl.delivery import links
 from airflow_handoff.server.caller import User
-from airflow_handoff.server.pages.html import build_page_url, get_base_path
-from airflow_handoff.server.services.lists import inbox
+from airflow_handoff.server.pages.html import build_page_url, get_base_path, join_query
+from airflow_handoff.server.pages.inbox.list_query import ListQuery, read_position
+from airflow_handoff.server.pages.inbox.one_by_one import build_list_url
+from airflow_handoff.server.services.lists import inbox, next_request
 from airflow_handoff.server.services.request import StoredRequest
 
 if TYPE_CHECKING:
@@ -33,10 +35,12 @@ class FollowLinks(NamedTuple):
     """The content of ``_follow.html``.
 
     :param progress_url: The URL that the page polls.
+    :param next_url: The URL that reserves and opens the next request.
     :param run_path: The run in the Airflow UI, if the user may read it.
     """
 
     progress_url: str
+    next_url: str
     run_path: str | None
 
 
@@ -50,27 +54,62 @@ def build_follow_links(
     if not (notice and notice.get("run")):
         return None
     dag_id, run_id = notice["run"]
-    query = "&".join(filter(None, (urlencode({"dag_id": dag_id, "run_id": run_id}), position)))
+    query = join_query(urlencode({"dag_id": dag_id, "run_id": run_id}), position)
     run_path = None
     if apiserver.may_access(user, "GET", "RUN", dag_id):
         run_path = links.build_run_path(dag_id, run_id)
-    return FollowLinks(f"{get_base_path(request)}/progress?{query}", run_path)
+    path = f"{get_base_path(request)}/progress"
+    return FollowLinks(f"{path}?{query}", f"{path}/next?{query}", run_path)
 
 
-def find_next_request(user: BaseUser, dag_id: str, run_id: str) -> StoredRequest | None:
-    """Return a run's oldest request that waits for the user. Blocks on the database."""
+def reserve_next_request(
+    user: BaseUser, dag_id: str, run_id: str, position: ListQuery | None
+) -> StoredRequest | None:
+    """Reserve a run's oldest request that waits for the user and is free. Blocks on the database."""
+    keys = _list_awaiting_keys(user, dag_id, run_id, position)
+    return next_request.reserve_first_free(user, keys, is_personal=True)
+
+
+def _list_awaiting_keys(
+    user: BaseUser, dag_id: str, run_id: str, position: ListQuery | None
+) -> Sequence[RequestKey]:
+    """List a run's requests that wait for the user. Those that the user has left for later come last."""
     filters = RequestFilters(dag_ids=[dag_id], run_id=run_id)
-    requests = inbox.list_requests(user, "mine", filters, "oldest", limit=1, offset=0).requests
-    return requests[0] if requests else None
+    keys = inbox.list_keys(user, "mine", filters, "oldest").keys
+    if position is None:
+        return keys
+    return sorted(keys, key=lambda key: position.has_seen(key.ti_id))
+
+
+@router.get("/progress/next")
+def open_next_request(
+    request: Request, dag_id: _Identifier, run_id: _Identifier, user: User, sent: str = ""
+) -> Response:
+    """Reserve and open the user's next request of a run. Since the poll, a colleague may have taken it."""
+    position = read_position(request)
+    notice_query = urlencode({"sent": sent}) if sent else ""
+    chosen = reserve_next_request(user, dag_id, run_id, position)
+    if chosen is None:
+        url = build_list_url(request, position or ListQuery())
+    else:
+        url = _build_request_url(request, chosen, position)
+    return RedirectResponse(join_query(url, notice_query), 303)
+
+
+def _build_request_url(request: Request, stored_request: StoredRequest, position: ListQuery | None) -> str:
+    url = build_page_url(request, stored_request.record)
+    if position is None:
+        return url
+    return join_query(url, position.encode_position())
 
 
 @router.get("/progress")
 def report_progress(request: Request, dag_id: _Identifier, run_id: _Identifier, user: User) -> Response:
-    """Return the run's oldest request that waits for the user, or else whether the run has ended."""
-    if waiting := find_next_request(user, dag_id, run_id):
-        url = build_page_url(request, waiting.record)
-        if "list" in request.query_params:
-            url += f"&{urlencode({'list': request.query_params['list']})}"
+    """Return the user's next request of a run without reserving it, or else whether the run has ended."""
+    position = read_position(request)
+    keys = _list_awaiting_keys(user, dag_id, run_id, position)
+    if waiting := next_request.find_first_free(user, keys):
+        url = _build_request_url(request, waiting, position)
         return JSONResponse({"next": {"url": url, "subject": shorten_text(waiting.question.subject, 120)}})
     runs = records.read_runs(run_id, dag_id)
     ending = _ENDINGS.get(runs[0].state) if runs else None

@@ -5,20 +5,17 @@ from __future__ import annotations
 import hashlib
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
-from datetime import datetime, timedelta, timezone, tzinfo
+from dataclasses import replace
+from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any
-from urllib.parse import urlencode
 
 from fastapi import Request, Response
 from fastapi.routing import APIRouter
 from starlette.concurrency import run_in_threadpool
-from starlette.datastructures import QueryParams
 from starlette.responses import RedirectResponse
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._airflow.permissions import filter_permitted_dags
-from airflow_handoff._store.inbox import Order, RequestFilters
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.presentation.description import Description
 from airflow_handoff.hitl.presentation.rounds import describe_plain_rejection
@@ -33,10 +30,11 @@ from airflow_handoff.server.pages.html import (
     render_page,
     render_template,
 )
-from airflow_handoff.server.pages.inbox import batch, previews
+from airflow_handoff.server.pages.inbox import batch, one_by_one, previews
 from airflow_handoff.server.pages.inbox.columns import choose_columns
 from airflow_handoff.server.pages.inbox.history import iter_history_rows as history_rows
-from airflow_handoff.server.pages.localization import parse_date_range, read_browser_formats
+from airflow_handoff.server.pages.inbox.list_query import ORDERS, ListQuery, parse_list_query
+from airflow_handoff.server.pages.localization import read_browser_formats
 from airflow_handoff.server.pages.request.retry import Retry
 from airflow_handoff.server.pages.task_facts import describe_task_result, read_requester_names
 from airflow_handoff.server.services.answers.validation import find_restriction
@@ -63,81 +61,12 @@ TITLES: Mapping[inbox.View, str] = {
     "asked": "From my runs",
     "history": "History",
 }
-_ORDERS: Mapping[Order, str] = {
-    "oldest": "Oldest",
-    "newest": "Newest",
-    "deadline": "Due date",
-    "dag": "Dag",
-    "subject": "Title",
-}
-_SEARCH_FIELDS = ("dag", "run_id", "text", "approver")
 #: Searching older requests is slow on a large database, so users widen the range themselves.
 _HISTORY_DAYS = 30
 #: A page that polls sends the version that it shows, and gets no content if that is current.
 _VERSION_HEADER = "Handoff-List-Version"
 #: Deadlines within this time are highlighted.
 _URGENCY_WINDOW = timedelta(days=1)
-
-
-@dataclass(frozen=True)
-class ListQuery:
-    """The filters, order and page of a list, as given in its URL."""
-
-    view: inbox.View = "mine"
-    dag: str = ""
-    run_id: str = ""
-    text: str = ""
-    approver: str = ""
-    #: In the view ``all``, the user whose answer is needed.
-    assignee: str = ""
-    #: In the view ``asked``, 1 omits closed requests.
-    pending: int = 0
-    #: During "Review one by one", 1 lets an answer lead to the request of another run.
-    review: int = 0
-    order: Order = "oldest"
-    per_page: int = 25
-    page: int = 1
-    #: The first and last day of the history, as ISO dates in *zone*. ``None`` stands for the default.
-    since: str | None = None
-    until: str = ""
-    zone: tzinfo = timezone.utc
-
-    @property
-    def filters(self) -> RequestFilters:
-        """The filters for the database query. May block on the database."""
-        since, until = parse_date_range(self.since or "", self.until, self.zone)
-        terms: Any = {name: getattr(self, name) for name in _SEARCH_FIELDS}
-        usernames = users.search_usernames(self.approver) if self.approver else ()
-        awaited_names = users.list_lowercase_aliases(self.assignee) if self.assignee else frozenset()
-        return RequestFilters(
-            **terms,
-            usernames=usernames,
-            awaited_names=awaited_names,
-            is_pending=bool(self.pending),
-            since=since,
-            until=until,
-        )
-
-    @property
-    def offset(self) -> int:
-        """The number of requests before this page."""
-        return (self.page - 1) * self.per_page
-
-    def encode(self, **overrides: Any) -> str:
-        """Return the query of this list, with some values changed."""
-        values = {**vars(self), **overrides}
-        del values["zone"]
-        # The order is always included, because the history has a different default.
-        retained = {name for name in values if name == "order" or values[name] != getattr(ListQuery, name)}
-        return urlencode({name: value for name, value in values.items() if name in retained})
-
-    def encode_first_page(self) -> str:
-        """Return the query of the list to which a request page leads back."""
-        return self.encode(per_page=ListQuery.per_page, page=1, review=0)
-
-    def encode_position(self, number: int, **overrides: Any) -> str:
-        """Return the query of one request in this list, by its position starting at 1."""
-        return urlencode({"list": self.encode(per_page=1, page=number, **overrides)})
 
 
 @router.get("/")
@@ -147,14 +76,17 @@ async def to_the_inbox(request: Request) -> Response:
 
 
 @router.get("/inbox")
-def show_inbox(request: Request, user: User, sent: str = "", results: str = "") -> Response:
+def show_inbox(request: Request, user: User, sent: str = "", results: str = "", rest: str = "") -> Response:
     """Show the pending requests, and the result of the user's previous action."""
-    query = _parse_list_query(request.query_params)
+    query = parse_list_query(request.query_params)
     summary = forms.read_signed_value(results, _get_batch_audience(user)) if results else None
     notice = forms.read_notice(sent, user)
-    follow = progress.build_follow_links(request, user, notice, query.encode_position(1))
+    follow = progress.build_follow_links(request, user, notice, query.encode_position(page=1))
     batch_summary = summary and batch.BatchSummary(*summary)
-    return _render_list(request, user, query, notice=notice, follow=follow, results=batch_summary)
+    remainder = one_by_one.read_remainder(rest, user)
+    return _render_list(
+        request, user, query, notice=notice, follow=follow, results=batch_summary, remainder=remainder
+    )
 
 
 @router.get("/history")
@@ -167,70 +99,12 @@ def parse_history_query(request: Request) -> ListQuery:
     """Parse the history's query string. Without a first day, it covers the last :data:`_HISTORY_DAYS`."""
     parameters = request.query_params
     zone = read_browser_formats(request).zone
-    query = _parse_list_query(parameters, view="history", zone=zone)
+    query = parse_list_query(parameters, view="history", zone=zone)
     until = parameters.get("until", "")
     default_since = ""
     if not query.run_id and not until:
         default_since = str(datetime.now(zone).date() - timedelta(days=_HISTORY_DAYS))
     return replace(query, since=parameters.get("since", default_since), until=until)
-
-
-@router.get("/next")
-def show_next(request: Request, user: User, sent: str = "") -> Response:
-    """Redirect to the request at a position in a list, or to the list if there are no more."""
-    list_query = _parse_list_query(QueryParams(request.query_params.get("list", "")))
-    notice_query = f"&{urlencode({'sent': sent})}" if sent else ""
-    requests = _load_request_page(user, replace(list_query, per_page=1)).requests
-    if not requests:
-        return RedirectResponse(
-            f"{get_base_path(request)}/inbox?{list_query.encode_first_page()}{notice_query}",
-            303,
-        )
-    page_url = build_page_url(request, requests[0].record)
-    return RedirectResponse(f"{page_url}&{list_query.encode_position(list_query.page)}{notice_query}", 303)
-
-
-def build_navigation(request: Request, answered_request: StoredRequest | None = None) -> dict[str, str]:
-    """Return the Back and Skip links of a request page that was opened from a list.
-
-    :param answered_request: The page's request, if the user has answered it. The next may take its place.
-    """
-    if (query := request.query_params.get("list")) is None:
-        return {}
-    list_query = _parse_list_query(QueryParams(query))
-    is_listed = answered_request is None or (list_query.view == "all" and answered_request.is_pending)
-    next_position = list_query.page + 1 if is_listed else list_query.page
-    return {
-        "list": urlencode({"list": query}),
-        "back": f"{get_base_path(request)}/inbox?{list_query.encode_first_page()}",
-        "skip": f"{get_base_path(request)}/next?{list_query.encode_position(next_position)}",
-        "skip_label": "Next request" if answered_request else "Answer later",
-    }
-
-
-def is_reviewing_list(request: Request) -> bool:
-    """Return whether the user has reached a request page through "Review one by one"."""
-    return bool(_parse_list_query(QueryParams(request.query_params.get("list", ""))).review)
-
-
-def _parse_list_query(query: QueryParams, **overrides: Any) -> ListQuery:
-    """Parse the query string of a list, ignoring invalid values."""
-    has_closed_requests = bool(overrides) or query.get("view") == "asked"
-    values: dict[str, Any] = {"order": "newest"} if has_closed_requests else {}
-    for name, raw in query.items():
-        value = raw.replace("\0", "").strip()[:1000]
-        if (
-            name in (*_SEARCH_FIELDS, "assignee")
-            or (name == "view" and value in inbox.VIEWS)
-            or (name == "order" and value in _ORDERS)
-        ):
-            values[name] = value
-        elif name in ("pending", "review") and value == "1":
-            values[name] = 1
-        elif name in ("page", "per_page") and value.isascii() and value.isdecimal() and len(value) < 7:
-            maximum = 200 if name == "per_page" else 10**6
-            values[name] = max(1, min(int(value), maximum))
-    return ListQuery(**{**values, **overrides})
 
 
 def _load_request_page(user: BaseUser, query: ListQuery) -> inbox.RequestPage:
@@ -257,7 +131,7 @@ def _render_list(request: Request, user: BaseUser, query: ListQuery, **content: 
         status,
         **users.build_header_context(user),
         titles=TITLES,
-        orders=_ORDERS,
+        orders=ORDERS,
         query=query,
         columns=choose_columns(content["rows"], query.view),
         first=query.offset + 1,
@@ -318,6 +192,7 @@ def _build_inbox_content(
     obstacles: Sequence[Sequence[Obstacle]],
 ) -> dict[str, Any]:
     first_position = query.offset + 1
+    counted_query = query.count_left(page.total, is_capped=page.is_capped)
     is_selectable = query.view != "asked"
     formats = read_browser_formats(request)
     outcomes = {} if is_selectable else read_outcomes(page.requests)
@@ -338,7 +213,7 @@ def _build_inbox_content(
         row |= {"url": build_page_url(request, stored_request.record), "requester": names[requesters[index]]}
         if is_selectable:
             row |= _build_selection_fields(stored_request, description, viewer, formats)
-            row["url"] += f"&{query.encode_position(first_position + index)}"
+            row["url"] += f"&{counted_query.encode_position(page=first_position + index)}"
         elif stored_request.record.row and stored_request.record.row.responded_at and description.ending:
             outcome = outcomes.get(stored_request.record.ti_id)
             row["result"] = describe_task_result(stored_request, outcome, description.ending)
@@ -411,13 +286,15 @@ def _build_selection_fields(
 async def answer_many(request: Request, user: User, airflow: Client) -> Response:
     """Answer the selected requests, then redirect so that a reload does not submit them again."""
     form_data = await forms.read_form_data(request)
-    query = _parse_list_query(request.query_params)
+    query = parse_list_query(request.query_params)
     forms.verify_csrf_token(form_data, _get_batch_audience(user))
     results = await batch.answer_selected_requests(
         form_data,
         user,
         airflow,
-        lambda stored_request: f"{build_page_url(request, stored_request.record)}&{query.encode_position(1)}",
+        lambda stored_request: (
+            f"{build_page_url(request, stored_request.record)}&{query.encode_position(page=1)}"
+        ),
     )
     earlier_summary = forms.read_signed_value(form_data.get("results", ""), _get_batch_audience(user)) or [
         form_data["option"]

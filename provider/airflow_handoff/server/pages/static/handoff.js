@@ -33,7 +33,7 @@
         return;
       }
     }
-    for (const name of ["token", "sent", "results"]) {
+    for (const name of ["token", "sent", "results", "rest"]) {
       if (url.searchParams.has(name)) url.searchParams.delete(name);
     }
     history.replaceState({ token }, "", url);

@@ -15,8 +15,8 @@
   // The row under the pointer. It loses :hover for a moment whenever replaceList() puts it back.
   let pointedRow = null;
 
-  // Call *check* until it returns true. The time starts again when the user returns to the page.
-  function poll(check, firstDelay = MIN_DELAY_MS) {
+  // Call *check* until it returns true. The time starts again when the user returns to the page, and at each of the *activities*.
+  function poll(check, firstDelay = MIN_DELAY_MS, activities = []) {
     let startedAt = Date.now();
     let timer = null;
     let isChecking = false;
@@ -48,6 +48,12 @@
       startedAt = Date.now();
       run();
     });
+    const extendLifetime = () => {
+      const hasStopped = Date.now() - startedAt > LIFETIME_MS;
+      startedAt = Date.now();
+      if (hasStopped) run();
+    };
+    for (const type of activities) addEventListener(type, extendLifetime, { capture: true, passive: true });
     schedule();
   }
 
@@ -78,7 +84,7 @@
       text.replaceChildren("Next for you: ", link, ".");
       text.classList.remove("if-current");
       if (!("opens" in element.dataset) || !mayLeave() || document.querySelector(".list tr:hover")) return true;
-      const url = new URL(link.href);
+      const url = new URL(element.dataset.opens, location.href);
       if (confirmation) url.searchParams.set("sent", confirmation);
       root.dataset.reloading = "";
       location.assign(url);
@@ -128,13 +134,31 @@
     const readStatus = (page) => page.querySelector("[data-status]")?.dataset.status;
     if (!readStatus(document)) return;
     poll(async () => {
-      const response = await fetchUpdate(url);
+      const response = await fetchUpdate(url, { "Handoff-Poll": "1" });
       if (!response.ok) return true;
       if (readStatus(await parsePage(response)) === readStatus(document) || "reloading" in root.dataset) return false;
       if (mayLeave()) location.replace(url);
       else root.classList.add("stale");
       return true;
     }, 2 * MIN_DELAY_MS);
+  }
+
+  // Say when the request closes or changes. The form stays as it is, so that the user can still copy from it.
+  function watchRequest(notice) {
+    const text = notice.querySelector("span");
+    const link = notice.querySelector("a");
+    const keepPageOpen = () => { link.target = "_blank"; };
+    if (document.querySelector("#answer[data-unsent]") || document.querySelector("#comment")?.value) keepPageOpen();
+    addEventListener("input", keepPageOpen, { once: true });
+    poll(async () => {
+      const response = await fetchUpdate(notice.dataset.url);
+      if (!response.ok) return true;
+      const change = await response.json();
+      if (isSubmitting()) return false; // The change may be the user's own answer.
+      if (text.textContent !== change.text) text.textContent = change.text;
+      notice.hidden = !change.text;
+      return change.is_final;
+    }, MAX_DELAY_MS, ["input", "pointerdown", "scroll"]);
   }
 
   // A link's page may be the response to a POST, which must not be sent again.
@@ -158,6 +182,7 @@
     root.classList.add("polls");
     document.querySelectorAll("[data-progress]").forEach(followRun);
     document.querySelectorAll("#requests[data-version]").forEach(watchList);
+    document.querySelectorAll("#request-changed").forEach(watchRequest);
     if (document.querySelector("[data-refresh]")) watchStatus(buildOwnUrl());
     const unconfirmed = document.querySelector("[data-state-url]");
     if (unconfirmed) watchStatus(unconfirmed.dataset.stateUrl);

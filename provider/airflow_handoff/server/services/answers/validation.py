@@ -351,11 +351,17 @@ class Restriction:
     options: tuple[str, ...] = ()
     #: The name of the delegator for whom the user would answer.
     on_behalf_of: str = ""
+    #: Whether the user may answer and has not voted.
+    is_awaited: bool = False
 
 
 def find_restriction(request: StoredRequest, viewer: Viewer) -> Restriction:
     """Explain a user's access to a request. Blocks on the database."""
     access = viewer.check_access(request)
+    return replace(_explain_access(request, access, viewer), is_awaited=access.is_awaited)
+
+
+def _explain_access(request: StoredRequest, access: Access, viewer: Viewer) -> Restriction:
     now = datetime.now(timezone.utc)
     denial = access.denial
     closed_options = access.closed_options

@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 
 View = Literal["mine", "votes", "all", "asked", "history"]
 VIEWS: tuple[View, ...] = ("mine", "votes", "all", "asked", "history")
+#: The views that have only requests which need the user's answer.
+PERSONAL_VIEWS: tuple[View, ...] = ("mine", "votes")
 READ_PERMISSION: Final = ("GET", "HITL_DETAIL")
 ANSWER_PERMISSION: Final = ("PUT", "HITL_DETAIL")
 #: Views that depend on votes stop counting here, because they must read each request's state.
@@ -43,15 +45,35 @@ class RequestPage(NamedTuple):
     last_key: inbox.RequestKey | None = None
 
 
+class ListedKeys(NamedTuple):
+    """The sorted keys of a list. If it is capped, it has further requests."""
+
+    keys: Sequence[inbox.RequestKey]
+    is_capped: bool
+
+
 def list_requests(
     user: BaseUser, view: View, filters: inbox.RequestFilters, order: inbox.Order, limit: int, offset: int
 ) -> RequestPage:
+    """Load one page of :func:`list_keys`. Blocks on the database."""
+    listed = list_keys(user, view, filters, order, min_count=offset + limit)
+    page = listed.keys[offset : offset + limit]
+    records = inbox.load_records([key.ti_id for key in page])
+    requests = tuple(StoredRequest.from_record_ignoring_errors(record) for record in records.values())
+    last_key = page[-1] if page else None
+    return RequestPage(requests, total=len(listed.keys), is_capped=listed.is_capped, last_key=last_key)
+
+
+def list_keys(
+    user: BaseUser, view: View, filters: inbox.RequestFilters, order: inbox.Order, *, min_count: int = 0
+) -> ListedKeys:
     """List the requests that *user* may read. Blocks on the database.
 
     :param view: ``mine`` (waiting for the user), ``votes`` (those that already have votes), ``all``
         (pending) or ``asked`` (from runs that the user triggered).
+    :param min_count: How many keys the caller needs, if that is more than :data:`MAX_COUNT`.
     """
-    is_personal = view in ("mine", "votes")
+    is_personal = view in PERSONAL_VIEWS
     if view == "asked":
         filters = dataclasses.replace(filters, started_by=apiserver.list_recorded_names(user))
     is_pending = view != "asked" or filters.is_pending
@@ -68,23 +90,17 @@ def list_requests(
         keys = [key for key in keys if key.is_open or key.ti_id in resumed_requests]
     count_limit = len(keys)
     if is_personal:
-        count_limit = max(MAX_COUNT, offset + limit)
+        count_limit = max(MAX_COUNT, min_count)
         viewer = ListViewer(user)
         viewer.assume_permission(dag_ids)
         answerable_keys = _iter_answerable_keys(viewer, keys, resumed_requests, with_votes=view == "votes")
         keys = list(islice(answerable_keys, count_limit + 1))
     elif filters.awaited_names:
-        count_limit = max(MAX_COUNT, offset + limit)
+        count_limit = max(MAX_COUNT, min_count)
         keys = list(
             islice(_iter_awaiting_keys(filters.awaited_names, keys, resumed_requests), count_limit + 1)
         )
-    page = keys[offset : offset + limit]
-    records = inbox.load_records([key.ti_id for key in page])
-    requests = tuple(StoredRequest.from_record_ignoring_errors(record) for record in records.values())
-    last_key = page[-1] if page else None
-    return RequestPage(
-        requests, total=min(len(keys), count_limit), is_capped=len(keys) > count_limit, last_key=last_key
-    )
+    return ListedKeys(keys[:count_limit], is_capped=len(keys) > count_limit)
 
 
 def _load_resumed_pending(keys: Sequence[inbox.RequestKey]) -> dict[str, StoredRequest]:
@@ -122,8 +138,7 @@ def _iter_answerable_keys(
     for key, request in _iter_requests(candidate_keys, resumed_requests):
         if with_votes and not (request.state and request.state.votes):
             continue
-        access = viewer.check_access(request)
-        if access.denial is None and not access.has_voted:
+        if viewer.check_access(request).is_awaited:
             yield key
 
 

@@ -62,6 +62,11 @@ class Access:
         return bool(state.find_vote(self.respondent) or state.find_vote(self.on_behalf_of or self.respondent))
 
     @property
+    def is_awaited(self) -> bool:
+        """Whether the user may answer and has not voted."""
+        return self.denial is None and not self.has_voted
+
+    @property
     def closed_options(self) -> tuple[str, ...]:
         """The options that the user cannot choose with any form values."""
         if self.denial is not None:

@@ -1,0 +1,292 @@
+"""Users who work through one list get different requests, and miss none."""
+
+# ruff: noqa: D103 - the test names state the expected behavior
+
+from __future__ import annotations
+
+import contextlib
+import html
+import random
+import re
+from datetime import timedelta
+
+import pytest
+
+pytest.importorskip("airflow.models.hitl", reason="needs Airflow")
+
+from airflow import settings
+from dev import rows
+from sqlalchemy import event
+from tests.unit.server.conftest import ROOT_PATH
+from tests.unit.server.pages.forms import form_of, send
+from tests.unit.server.pages.inbox.listed_requests import ask, subjects
+from tests.unit.server.pages.request.test_pages import _keys, linked, token_of  # noqa: F401
+from tests.unit.server.pages.test_busy_inbox import extract_text, open_url
+
+from airflow_handoff._store import reservations as store
+from airflow_handoff._store import variables
+from airflow_handoff.hitl.policy import GroupRule, Rules
+from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.server.pages.inbox import list_query
+from airflow_handoff.server.services.lists import next_request
+from airflow_handoff.server.services.users import reservations
+
+pytestmark = pytest.mark.asyncio
+TEAM = ("alice", "bob", "admin")
+VARIABLE = "handoff_reservations"
+
+
+class Tab:
+    """A user who follows the links of the pages, without JavaScript."""
+
+    def __init__(self, api, user):
+        self.api, self.user, self.page = api, user, None
+
+    async def open(self, url):
+        """Open a URL, and return the subject of its request, or None in the inbox."""
+        self.page = await open_url(self.api, url, self.user)
+        assert self.page.status_code == 200
+        return self.subject
+
+    @property
+    def subject(self):
+        """The request that the tab shows."""
+        return self.page.url.params.get("task_id")
+
+    async def click(self, label):
+        """Follow a link."""
+        return await self.open(re.search(f'href="([^"]+)"[^>]*>{label}<', self.page.text)[1])
+
+    async def start(self, label="Review one by one", query=""):
+        """Follow a link of the inbox."""
+        await self.open(f"/handoff/inbox?{query}")
+        return await self.click(label)
+
+    async def approve(self):
+        """Approve, which must not be refused."""
+        action = html.unescape(re.search('id="answer" method="post" action="([^"]+)"', self.page.text)[1])
+        values = form_of(self.page) | {"option": "Approve"}
+        response = await send(self.api, action.removeprefix(ROOT_PATH), values, self.user)
+        assert response.status_code == 303, f"The review of {self.subject} by {self.user} was wasted."
+        return await self.open(response.headers["location"])
+
+    async def poll(self):
+        """Return what the page's script would show."""
+        url = re.search('id="request-changed"[^>]* data-url="([^"]+)"', self.page.text)[1]
+        return (await open_url(self.api, url, self.user)).json()
+
+
+@pytest.fixture
+def team(api, monkeypatch):
+    monkeypatch.setattr(store, "MAX_WAIT_SECONDS", 60)  # A busy machine must not look like a lock.
+    return [Tab(api, user) for user in TEAM]
+
+
+def fill_queue(dag_id, count, **arguments):
+    names = [f"r{number}" for number in range(count)]
+    for number, name in enumerate(names):
+        ask(dag_id, name, age=1000 - number, **arguments)
+    return names
+
+
+@contextlib.contextmanager
+def record_statements():
+    statements = []
+
+    def note_statement(_connection, _cursor, statement, parameters, *_):
+        statements.append(f"{statement} {parameters}")
+
+    event.listen(settings.engine, "before_cursor_execute", note_statement)
+    try:
+        yield statements
+    finally:
+        event.remove(settings.engine, "before_cursor_execute", note_statement)
+
+
+@pytest.mark.parametrize("count", [2, 3, 4, pytest.param(30, marks=pytest.mark.slow)])
+async def test_three_users_waste_no_review_and_miss_no_request(team, dag_id, count):
+    unanswered = set(fill_queue(dag_id, count))
+    choices = random.Random(count)
+    postponed = {tab.user: set() for tab in team}
+    for tab in team:
+        await tab.start()
+    for _ in range(10 * count):
+        tab = choices.choice(team)
+        if tab.subject is None:
+            postponed[tab.user].clear()
+            await tab.open("/handoff/next?list=review%3D1")
+        elif choices.random() < 0.25:
+            postponed[tab.user].add(tab.subject)
+            await tab.click("Answer later")
+        else:
+            unanswered.remove(tab.subject)
+            await tab.approve()
+        free = unanswered - postponed[tab.user] - {other.subject for other in team if other is not tab}
+        assert tab.subject == min(free, key=lambda name: int(name[1:]), default=None)
+        if not unanswered:
+            break
+    assert not unanswered
+
+
+@pytest.mark.compat
+async def test_a_lone_user_gets_the_order_of_the_list(team, api, dag_id):
+    fill_queue(dag_id, 3)
+    alice = team[0]
+    assert await alice.start(query="order=newest") == "r2"
+    assert "3 requests left" in alice.page.text
+    assert await alice.click("Answer later") == "r1"
+    assert await alice.approve() == "r0"
+    assert "2 requests left" in alice.page.text
+    assert await alice.approve() is None
+    assert "1 request is left. You have already seen it." in extract_text(alice.page)
+    assert "data-opens" not in alice.page.text
+    assert store.read_reservations() == {}
+    assert await alice.click("Start again") == "r2"
+
+
+async def test_starting_in_the_middle_reaches_the_earlier_requests_last(team, dag_id):
+    fill_queue(dag_id, 3)
+    await team[0].start("r1")
+    assert [await team[0].click("Answer later") for _ in range(3)] == ["r2", "r0", None]
+
+
+async def test_the_list_continues_when_the_url_is_full(team, dag_id, monkeypatch):
+    monkeypatch.setattr(list_query, "MAX_SEEN", 2)
+    names = fill_queue(dag_id, 6)
+    await team[0].start()
+    assert [await team[0].click("Answer later") for _ in range(5)] == names[1:]
+
+
+async def test_a_reservation_is_only_advice(team, api, dag_id, monkeypatch):
+    monkeypatch.setattr(next_request, "_BATCH_SIZE", 1)
+    names = fill_queue(dag_id, 2)
+    alice, _, admin = team
+    assert [await tab.start() for tab in team] == [*names, None]
+    assert 'id="taken"' not in alice.page.text
+    assert "2 requests are left. Colleagues opened all of them" in extract_text(admin.page)
+    assert await subjects(api, dag_id) == names
+    await admin.click("r0")
+    assert 'id="taken"' in admin.page.text
+    assert "alice" not in admin.page.text
+    assert await alice.start() == "r0"
+    await admin.approve()
+
+
+async def test_a_user_who_walks_away_blocks_nothing_after_the_lifetime(team, dag_id, monkeypatch):
+    fill_queue(dag_id, 2)
+    with monkeypatch.context() as patch:
+        patch.setattr(reservations, "LIFETIME", timedelta(0))
+        await team[0].start()
+    assert await team[1].start() == "r0"
+    assert variables.read_from_database(VARIABLE).count("until") == 1
+
+
+async def test_a_quorum_has_a_place_for_each_missing_approval(team, api, dag_id):
+    fill_queue(dag_id, 2, policy=Rules(required_approvals=2))
+    alice, bob, admin = team
+    assert [await tab.start() for tab in team] == ["r0", "r0", "r1"]
+    assert 'id="taken"' not in bob.page.text
+    stored = variables.read_from_database(VARIABLE)
+    assert (await api.approve(dag_id, "r0", user="alice")).is_success
+    await alice.start("r0", "view=all")
+    assert variables.read_from_database(VARIABLE) == stored
+    assert await admin.start() == "r1"
+    await bob.click("Answer later")
+    assert await admin.start() == "r0"
+
+
+async def test_the_list_of_all_requests_moves_on_after_a_vote(team, dag_id):
+    fill_queue(dag_id, 2, policy=Rules(required_approvals=2))
+    await team[0].start(query="view=all")
+    assert await team[0].approve() == "r1"
+
+
+@pytest.mark.parametrize(("minutes", "second_choice"), [(9, "r0"), (30, "r1")])
+async def test_a_request_that_is_due_soon_is_never_passed_over(team, dag_id, minutes, second_choice):
+    fill_queue(dag_id, 2, deadline=rows.utcnow() + timedelta(minutes=minutes))
+    assert [await tab.start() for tab in team[:2]] == ["r0", second_choice]
+
+
+async def test_a_request_with_groups_is_never_passed_over(team, dag_id):
+    users = tuple(map(Respondent.from_value, TEAM))
+    policy = Rules(first=users, groups=(GroupRule(name="Legal", required=1, people=users),))
+    fill_queue(dag_id, 2, policy=policy, people=TEAM)
+    assert [await tab.start() for tab in team] == ["r0"] * 3
+
+
+async def test_the_next_request_of_a_run_is_a_free_one(team, api, dag_id):
+    fill_queue(dag_id, 4)
+    alice, bob, admin = team
+    await alice.start("r0")
+    await bob.start("r1")
+    assert await alice.approve() == "r2"
+    run = f"dag_id={dag_id}&run_id=run"
+    assert (await open_url(api, f"/handoff/progress?{run}", "admin")).json()["next"]["subject"] == "r3"
+    assert await bob.approve() == "r3"
+    assert await admin.open(f"/handoff/progress/next?{run}") is None
+
+
+async def test_links_readers_and_polls_reserve_nothing(api, dag_id):
+    token = token_of(*linked(dag_id))
+    path = f"/handoff/answer?dag_id={dag_id}&run_id=run&task_id=ask"
+    for url in (f"/handoff/link?token={token}", path, "/handoff/next?list=view%3Dall"):
+        page = await open_url(api, url, "viewer")
+        assert "Buy it?" in page.text
+        assert "request-changed" not in page.text
+    assert (await api.call("GET", path, headers={"Handoff-Poll": "1"})).is_success
+    assert variables.read_from_database(VARIABLE) is None
+
+
+async def test_the_variable_names_no_one_and_forgets_an_answered_request(team, dag_id):
+    ti_id = ask(dag_id, "refund")
+    await team[0].open(f"/handoff/answer?dag_id={dag_id}&run_id=run&task_id=refund")
+    assert len(store.read_reservations()) == 1
+    assert not re.search(f"alice|refund|{ti_id}|{dag_id}", variables.read_from_database(VARIABLE))
+    await team[0].approve()
+    assert store.read_reservations() == {}
+
+
+@pytest.mark.parametrize("value", ["", "{", "[]", '{"version": 1, "users": {"a": {"until": 5}}}'])
+async def test_a_damaged_variable_is_replaced(team, dag_id, value):
+    fill_queue(dag_id, 2)
+    variables.update_variable(VARIABLE, lambda _: value)
+    assert [await tab.start() for tab in team[:2]] == ["r0", "r1"]
+
+
+async def test_the_variable_of_a_later_release_is_left_alone(team, dag_id):
+    fill_queue(dag_id, 2)
+    variables.update_variable(VARIABLE, lambda _: '{"version": 2}')
+    assert [await tab.start() for tab in team[:2]] == ["r0", "r0"]
+    assert variables.read_from_database(VARIABLE) == '{"version": 2}'
+
+
+async def test_only_a_new_reservation_is_written(team, dag_id):
+    fill_queue(dag_id, 2)
+    await team[1].start()
+    page = f"/handoff/answer?dag_id={dag_id}&run_id=run&task_id=r1"
+    for url, expected in [
+        ("/handoff/inbox", []),
+        ("/handoff/badge.svg?fresh=1", []),
+        (page, ["SELECT", "UPDATE"]),
+        (page, ["SELECT"]),
+    ]:
+        with record_statements() as statements:
+            await team[0].open(url)
+        own = [text for text in statements if VARIABLE in text or not text.startswith("SELECT")]
+        assert [text.split()[0] for text in own] == expected
+
+
+async def test_an_open_page_learns_of_each_change_but_a_plain_vote(team, api, dag_id):
+    ask(dag_id, "ask", form={"n": rows.COUNT}, policy=Rules(required_approvals=3))
+    alice = team[0]
+    await alice.start("ask")
+    assert (await api.approve(dag_id, "ask", user="bob")).is_success
+    assert await alice.poll() == {"text": "", "is_final": False}
+    rows.count_vote(dag_id, "run", "ask")
+    assert await alice.poll() == {"text": "", "is_final": False}
+    rows.ask_again(dag_id, "run", "ask", rows.build_question("Buy more?"))
+    assert "changed" in (await alice.poll())["text"]
+    assert (await api.approve(dag_id, "ask", user="bob")).is_success
+    assert "answered" in (await alice.poll())["text"]
+    rows.change_task(dag_id, "run", "ask", state="success", next_kwargs=None)
+    assert (await alice.poll())["is_final"]
