@@ -104,6 +104,8 @@ class Page(HTMLParser):
         self.forms, self.controls, self.buttons, self.rows, self._texts = {}, [], [], [], []
         self._form = self._open = self._cell = None
         self._deleted = False
+        #: The attachments that open in a new tab.
+        self.file_urls = []
         #: What the page's script would keep in the browser.
         self.saved = None
         self.feed(response.text if "html" in response.headers["content-type"] else "")
@@ -116,6 +118,8 @@ class Page(HTMLParser):
         self._deleted |= tag == "del"
         if "data-draft" in found:
             self.saved = json.loads(found["data-draft"])["saved"]
+        if tag == "a" and "/file?" in found["href"] and found["href"] not in self.file_urls:
+            self.file_urls.append(found["href"])
         if tag == "form":
             self._form = found.get("id")
             self.forms[self._form] = found.get("action")

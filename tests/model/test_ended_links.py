@@ -22,7 +22,7 @@ ARGUMENTS = {
     "allow_exclude": True,
     "signed_links": True,
     "required_approvals": 3,
-    "attachments": {"statement.txt": "Closing balance"},
+    "attachments": {"statement.txt": "Closing balance", "scan.pdf": b"%PDF-Confidential"},
 }
 
 
@@ -46,6 +46,7 @@ def vote(run, user, option="Approve", **data):
 def assert_no_content(run, url, page):
     """Open a link, and press each button of a page that it showed earlier."""
     responses = [run.airflow.call(None, method, url) for method in ("GET", "HEAD")]
+    responses.append(run.airflow.call(None, "GET", page.file_urls[0]))
     form = {one["name"]: one.get("value", "") for one in page.controls if one.get("type") == "hidden"}
     for button in page.buttons:
         if button.get("name") and button["value"] != "Reject":
@@ -75,6 +76,8 @@ def test_an_ended_link_shows_no_content(airflow, monkeypatch, last_state):
     urls = {user: link(run, user) for user in ("ada", "bob", "dan")}
     pages = {user: run.open(None, url) for user, url in urls.items()}
     assert [text for text in CONTENT if text not in pages["dan"].response.text] == []
+    for page in pages.values():
+        assert airflow.call(None, "GET", page.file_urls[0]).text == "%PDF-Confidential"
 
     class InTwoHours(datetime):
         @classmethod

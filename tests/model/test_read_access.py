@@ -72,6 +72,8 @@ READS = [
     Read("/v1/delegations", "", "delegations", LOGGED_IN),
     Read("/v1/service", "", "guard_airflow_api", LOGGED_IN),
     Read("/answer", RUN + "&task_id=purchase", PENDING, READERS),
+    Read("/file", RUN + "&task_id=purchase&sha256={sha256}", FILE, READERS),
+    Read("/file", RUN + "&task_id=disposal&sha256={sha256}", FILE, set()),
     Read("/record", RUN + "&task_id=disposal", DECIDED, READERS),
     Read("/record", RUN + "&task_id=disposal", COMMENT, AUDITORS),
     Read("/inbox", "", PENDING, APPROVERS),
@@ -87,8 +89,8 @@ READS = [
     Read("/history/export", "dag={dag_id}", DECIDED, AUDITORS),
     Read("/out-of-office", "", "<form", APPROVERS | {"foreign_approver"}),
 ]
-#: Two redirects, and the page that a token authorizes instead of a role.
-ROUTES_WITHOUT_ROLES = {"/", "/to/{packed}", "/link"}
+#: Two redirects, and the routes that a token authorizes instead of a role.
+ROUTES_WITHOUT_ROLES = {"/", "/to/{packed}", "/link", "/link/file"}
 
 
 def build_requests():

@@ -123,6 +123,21 @@ class LinkKeys:
             raise InvalidLink("This link has expired.", expired=True)
         return LinkClaim(ti_id, digest, Respondent(id=user_id, name=name), expires_at, option, created_at)
 
+    def sign_file_token(self, link_token: str) -> str:
+        """Return a token with the claims of a verified link, which can only read its files.
+
+        It depends on the link's own key, so that removing that key revokes both.
+        """
+        key_id, body, _ = link_token.split(".")
+        key = self.find_key(key_id)
+        if key is None:
+            raise InvalidLink("The signing key of this link is no longer in use.")
+        return _sign_body(_derive_file_key(key), body)
+
+    def derive_file_keys(self) -> LinkKeys:
+        """Return the keys that verify the tokens of :meth:`sign_file_token`, and no others."""
+        return LinkKeys(tuple(map(_derive_file_key, self.keys)))
+
     def find_key(self, identifier: str) -> str | None:
         """Return the key with this :func:`compute_key_id`, if it is still in use."""
         return next((key for key in self.keys if compute_key_id(key) == identifier), None)
@@ -131,6 +146,10 @@ class LinkKeys:
 def compute_key_id(key: str) -> str:
     """Return an identifier for a key that does not reveal it."""
     return hashlib.sha256(f"{_SALT}.key-id:{key}".encode()).hexdigest()[:10]
+
+
+def _derive_file_key(key: str) -> str:
+    return hmac.digest(key.encode(), f"{_SALT}.files".encode(), "sha256").hex()
 
 
 def _sign_body(key: str, body: str) -> str:

@@ -72,7 +72,7 @@ class HandoffMiddleware:
         if path.startswith("/execution/"):
             await self._route_execution_api(path, scope, receive, send)
         elif path.startswith("/handoff/"):
-            if path.rstrip("/") == "/handoff/link":
+            if path.rstrip("/") in ("/handoff/link", "/handoff/link/file"):
                 # Modify the server's own scope, so that the token does not appear in access logs.
                 scope[HIDDEN_QUERY_KEY] = scope.get("query_string", b"")
                 scope["query_string"] = b""

@@ -29,6 +29,7 @@ from airflow_handoff.server.pages import failures, forms, link, out_of_office, p
 from airflow_handoff.server.pages.drafts import browser_storage, form_input
 from airflow_handoff.server.pages.html import (
     SecurityHeaders,
+    build_file_url,
     build_page_url,
     get_base_path,
     join_query,
@@ -37,7 +38,7 @@ from airflow_handoff.server.pages.html import (
 from airflow_handoff.server.pages.inbox import export, history, lists, one_by_one
 from airflow_handoff.server.pages.inbox.list_query import read_position
 from airflow_handoff.server.pages.localization import read_browser_formats
-from airflow_handoff.server.pages.request import changes, downloads, receipt, view
+from airflow_handoff.server.pages.request import changes, downloads, media, receipt, view
 from airflow_handoff.server.scope import RETURN_COOKIE
 from airflow_handoff.server.services.answers import withdrawal
 from airflow_handoff.server.services.answers.answer import AnswerService
@@ -98,6 +99,7 @@ def _render_request_page(
     csrf_token = forms.create_csrf_token(f"user:{user.get_id()}")
     action = join_query(build_page_url(request, stored_request.record), position)
     formats = read_browser_formats(request)
+    content["file_url"] = build_file_url(request, stored_request.record)
     page = view.build_page(
         stored_request, user, formats, action=action, mark=csrf_token, navigation=navigation, **content
     )
@@ -149,6 +151,13 @@ async def report_change(task_key: TaskKeyParam, user: User, version: str = "") -
 def show_record(request: Request, task_key: TaskKeyParam, user: User) -> Response:
     """Show a task instance's requests from the audit log."""
     return history.render_record_page(request, task_key, user)
+
+
+@router.get("/file")
+async def show_file(request: Request, task_key: TaskKeyParam, user: User, sha256: str) -> Response:
+    """Serve an attachment to a user who may read its page."""
+    stored_request = await _load_readable_request(task_key, user)
+    return await run_in_threadpool(media.serve_attachment, stored_request, sha256, request.headers)
 
 
 @router.post("/withdraw")
@@ -326,7 +335,7 @@ def _render_message(request: Request, status: int, text: str, **content: Any) ->
 
 
 def _handle_api_error(request: Request, error: Any) -> Response:
-    by_link = request.url.path.endswith("/link")
+    by_link = request.url.path.endswith(("/link", "/link/file"))
     unsent = []
     current_url = None
     if isinstance(error, link.OutdatedLink):

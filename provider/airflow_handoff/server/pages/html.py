@@ -30,6 +30,7 @@ from airflow_handoff.server.pages.run_names import format_run_name
 #: Nothing from other hosts, no inline scripts, and no frames outside of Airflow.
 CONTENT_SECURITY_POLICY = (
     "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self' data:; form-action 'self'; "
+    "media-src 'self'; object-src 'self'; frame-src 'self'; "  # Chromium shows a PDF in a frame.
     "connect-src 'self'; base-uri 'none'; frame-ancestors {ancestors}"
 )
 
@@ -65,6 +66,11 @@ def get_base_path(request: Request) -> str:
 def build_page_url(request: Request, record: RequestRecord) -> str:
     """Return the path of the page on which a request is answered."""
     return f"{get_base_path(request)}/answer?{build_page_query(record)}"
+
+
+def build_file_url(request: Request, record: RequestRecord) -> str:
+    """Return the path of a request's attachments, to which a page adds ``sha256``."""
+    return f"{get_base_path(request)}/file?{build_page_query(record)}"
 
 
 def build_page_query(record: RequestRecord) -> str:

@@ -32,7 +32,7 @@ from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.drafts import browser_storage, form_input
 from airflow_handoff.server.pages.html import build_page_url, get_base_path, render_page
 from airflow_handoff.server.pages.localization import read_browser_formats
-from airflow_handoff.server.pages.request import downloads, receipt, view
+from airflow_handoff.server.pages.request import downloads, media, receipt, view
 from airflow_handoff.server.scope import HIDDEN_QUERY_KEY
 from airflow_handoff.server.services import signing
 from airflow_handoff.server.services.answers.answer import MAX_VOTE_ATTEMPTS, AnswerService
@@ -47,6 +47,7 @@ from airflow_handoff.server.services.users.respondents import find_link_denial
 router = APIRouter()
 _DISABLED_MESSAGE = "Signed links are not enabled. Please log in to answer this request."
 _GONE_MESSAGE = "The request in this link has been answered or replaced, or its Dag run was deleted."
+_ENDED_MESSAGE = "This link has expired or was used, or its request has closed."
 
 
 #: Cached because the key may come from a command, which anonymous requests must not trigger repeatedly.
@@ -129,15 +130,23 @@ class VerifiedLink:
 
 
 def _verify_link(
-    request: Request, token: str, *, is_viewing: bool = False, answer: forms.FormData | None = None
+    request: Request,
+    token: str,
+    *,
+    is_viewing: bool = False,
+    answer: forms.FormData | None = None,
+    is_file_token: bool = False,
 ) -> VerifiedLink:
     """Verify a link.
 
     :param is_viewing: Whether an expired link can still show the outcome of its request.
     :param answer: The submitted form. An expired link can still retry an answer that was delayed.
+    :param is_file_token: Whether to expect the token of the link's files instead of its own.
     """
     if not (keys := _get_link_keys()):
         raise ApiError(404, _DISABLED_MESSAGE)
+    if is_file_token:
+        keys = keys.derive_file_keys()
     try:
         claim = keys.verify_token(token, datetime.now(timezone.utc))
     except InvalidLink as error:
@@ -254,6 +263,17 @@ def show_link(request: Request) -> Response:
     return _render_link_page(request, _load_request(link), link)
 
 
+@router.get("/link/file")
+def show_link_file(request: Request) -> Response:
+    """Serve an attachment for as long as its link shows the request."""
+    query = QueryParams(request.scope.get(HIDDEN_QUERY_KEY, b""))
+    link = _verify_link(request, query.get("token", ""), is_file_token=True)
+    stored_request = _load_request(link)
+    if link.has_ended(stored_request):
+        raise ApiError(410, _ENDED_MESSAGE)
+    return media.serve_attachment(stored_request, query.get("sha256", ""), request.headers)
+
+
 def _render_link_page(
     request: Request, stored_request: StoredRequest, link: VerifiedLink, status: int = 200, **content: Any
 ) -> Response:
@@ -269,6 +289,7 @@ def _render_link_page(
         action=f"{get_base_path(request)}/link",
         mark=forms.create_csrf_token(f"link:{link.digest}"),
         token=link.token,
+        file_url=f"{get_base_path(request)}/link/file?token={_get_link_keys().sign_file_token(link.token)}",
         **content,
     )
     status = page.get("http_status", status)
@@ -328,7 +349,7 @@ async def answer_link(request: Request) -> Response:
         _enforce_rate_limit(_ANSWER_LIMITER, link.digest)
     stored_request = await run_in_threadpool(_load_request_keeping_input, link, form_data)
     if not is_answer and await run_in_threadpool(link.has_ended, stored_request):
-        ended_error = ApiError(410, "This link has expired or was used, or its request has closed.")
+        ended_error = ApiError(410, _ENDED_MESSAGE)
         return await run_in_threadpool(
             _render_outcome_page, request, stored_request, link, 410, form_data=form_data, error=ended_error
         )

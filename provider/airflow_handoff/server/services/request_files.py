@@ -75,14 +75,19 @@ def _archive_if_missing(record: RequestRecord, sha256: str, data: str) -> None:
         file_contents.copy_to_audit_log(record, sha256, data)
 
 
-def build_download_response(name: str, content: bytes) -> Response:
-    """Return a response that browsers save, and never display or run."""
+def format_disposition(disposition: str, name: str) -> str:
+    """Return a ``Content-Disposition`` header that is safe for any file name."""
     name = "".join(char if char.isprintable() else "_" for char in name)
     name = re.sub(r"[/\\]", "_", name)
     encoded_name = quote(name, safe="")
     ascii_name = re.sub(r"[^\w. -]", "_", name, flags=re.ASCII)
+    return f"{disposition}; filename=\"{ascii_name}\"; filename*=UTF-8''{encoded_name}"
+
+
+def build_download_response(name: str, content: bytes) -> Response:
+    """Return a response that browsers save, and never display or run."""
     headers = {
-        "content-disposition": f"attachment; filename=\"{ascii_name}\"; filename*=UTF-8''{encoded_name}",
+        "content-disposition": format_disposition("attachment", name),
         "x-content-type-options": "nosniff",
         "cache-control": "no-store",
     }

@@ -121,7 +121,7 @@ async def test_validated_calls_and_disabled_guard_skip_lookup(monkeypatch, reaso
 
 
 @pytest.mark.asyncio
-@pytest.mark.parametrize("path", ["/handoff/link", "/handoff/link/"])
+@pytest.mark.parametrize("path", ["/handoff/link", "/handoff/link/", "/handoff/link/file"])
 async def test_link_token_is_hidden_from_access_log(path):
     """The log reads the query string from the server's scope."""
     scope = _scope("GET", path, query_string=b"token=secret")

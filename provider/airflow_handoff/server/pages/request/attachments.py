@@ -2,29 +2,23 @@
 
 from __future__ import annotations
 
-import base64
 import codecs
 import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from airflow_handoff._store.records import RequestRecord
-from airflow_handoff.hitl.files import MB, File
+from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.presentation.field_changes import BEFORE_FILE_NAME
+from airflow_handoff.hitl.presentation.prose import Prose, describe_whitespace
 from airflow_handoff.hitl.presentation.text import reveal_invisible
 from airflow_handoff.hitl.presentation.unified_diff import DIFF_FILE_NAME, parse_hunks
+from airflow_handoff.server.pages.request import media
 from airflow_handoff.server.services import request_files
 
-_MAX_IMAGE_BYTES = 2 * MB
 _MAX_TEXT_LINES = 200
 _MAX_TEXT_CHARS = 40_000
 _MAX_COMPARED_CHARS = 400_000
-_IMAGE_SIGNATURES = {
-    "png": rb"\x89PNG\r\n\x1a\n",
-    "jpeg": rb"\xff\xd8\xff",
-    "gif": rb"GIF8[79]a",
-    "webp": rb"RIFF....WEBP",
-}
 #: Formats whose source would tell an approver nothing.
 _DOCUMENT_START = re.compile(r"%PDF|\s*(<\?xml[^>]*>\s*)?<(!doctype|html|svg)", re.IGNORECASE)
 _DIFF_CSS_CLASSES = {"+": "added", "-": "removed", "@": "soft"}
@@ -33,17 +27,22 @@ _DIFF_CSS_CLASSES = {"+": "added", "-": "removed", "@": "soft"}
 class Preview(NamedTuple):
     """An attachment to render.
 
-    :param image: A ``data:`` URL.
-    :param lines: The first lines of a text, each with its CSS class.
+    :param position: Its index among the request's attachments.
+    :param viewer: ``image``, ``pdf``, ``audio`` or ``video``, if the browser displays it.
+    :param lines: The first lines of a text, each with its CSS class. Prose is one item.
+    :param whitespace: The note on unusual whitespace in prose.
     :param hunks: The old and the new passages, if it compares a text with its ``before``.
     """
 
     file: File
     name: str
+    position: int
     is_missing: bool = False
-    image: str = ""
+    viewer: str = ""
     lines: Sequence[tuple[str, str]] = ()
     is_partial: bool = False
+    is_prose: bool = False
+    whitespace: str = ""
     hunks: Sequence[tuple[str, str]] = ()
 
     @property
@@ -52,27 +51,42 @@ class Preview(NamedTuple):
         return bool(self.hunks) or self.name == BEFORE_FILE_NAME
 
 
+class PlacedFiles(NamedTuple):
+    """The attachments in the pane, and those that are listed after the description."""
+
+    in_pane: Sequence[Preview]
+    listed: Sequence[Preview]
+
+
 def iter_previews(record: RequestRecord, attachments: Sequence[File]) -> Iterator[Preview]:
-    """Yield each attachment, with a preview if it is an image or text."""
-    remaining_bytes = _MAX_IMAGE_BYTES
-    for file in attachments:
+    """Yield each attachment, with its viewer or the beginning of its text."""
+    for position, file in enumerate(attachments):
         data = request_files.read_file(record, file)
-        preview = Preview(file, reveal_invisible(file.name))
-        image_type = _detect_image_type(data or b"")
+        preview = Preview(file, reveal_invisible(file.name), position)
         if data is None:
             yield preview._replace(is_missing=True)
-        elif image_type and file.size <= remaining_bytes:
-            remaining_bytes -= file.size
-            yield preview._replace(image=f"data:image/{image_type};base64,{base64.b64encode(data).decode()}")
-        else:
+            continue
+        media_type = media.detect_media_type(data)
+        if media_type is None:
             yield _add_text_preview(preview, data)
+        elif media_type == media.PDF:
+            yield preview._replace(viewer="pdf")
+        else:
+            yield preview._replace(viewer=media_type.partition("/")[0])
 
 
-def _detect_image_type(data: bytes) -> str | None:
-    for image_type, signature in _IMAGE_SIGNATURES.items():
-        if re.match(signature, data, re.DOTALL):
-            return image_type
-    return None
+def place_files(previews: Sequence[Preview], *, has_table: bool) -> PlacedFiles:
+    """Decide which attachments are in the pane. It opens only if it has something to show."""
+    in_pane = []
+    listed = []
+    for preview in previews:
+        if preview.is_missing or preview.name in (BEFORE_FILE_NAME, DIFF_FILE_NAME):
+            listed.append(preview)
+        else:
+            in_pane.append(preview)
+    if has_table or not any(preview.viewer or preview.lines for preview in in_pane):
+        return PlacedFiles(in_pane=(), listed=previews)
+    return PlacedFiles(in_pane, listed)
 
 
 def _detect_encoding(data: bytes) -> str:
@@ -92,6 +106,18 @@ def _drop_blank_lines(old: str, new: str) -> tuple[str, str]:
     return old, new
 
 
+def _add_prose_preview(preview: Preview, text: str) -> Preview:
+    text = text.replace("\r\n", "\n").strip("\n")  # Outer line breaks would be spelled out.
+    excerpt = text[:_MAX_TEXT_CHARS]
+    lines = [(Prose(excerpt).reveal_hidden(), "")]
+    return preview._replace(
+        lines=lines,
+        is_prose=True,
+        is_partial=len(text) > _MAX_TEXT_CHARS,
+        whitespace=describe_whitespace([excerpt]),
+    )
+
+
 def _add_text_preview(preview: Preview, data: bytes) -> Preview:
     name = preview.file.name.lower()
     try:
@@ -100,6 +126,8 @@ def _add_text_preview(preview: Preview, data: bytes) -> Preview:
         return preview
     if not text or "\0" in text or _DOCUMENT_START.match(text) or name.endswith((".svg", ".html", ".htm")):
         return preview
+    if name.endswith(".txt"):
+        return _add_prose_preview(preview, text)
     if name == DIFF_FILE_NAME and len(text) <= _MAX_COMPARED_CHARS:
         preview = preview._replace(hunks=[_drop_blank_lines(*hunk) for hunk in parse_hunks(text)])
     is_diff = name.endswith((".diff", ".patch"))

@@ -87,7 +87,8 @@ def build_page(
     :param allowed_options: The options that the user's link allows.
     :param form_data: The user's input, to display again.
     :param error: Why the input was not accepted.
-    :param page: The form's ``action`` and CSRF ``mark``, a link's ``token``, and a ``notice``.
+    :param page: The form's ``action`` and CSRF ``mark``, the ``file_url`` of attachments, a link's
+        ``token``, and a ``notice``.
     """
     page["counting"] = request.vote_being_counted is not None
     outlook = Outlook(request, user)
@@ -115,6 +116,7 @@ def build_page(
     files = content.read_request_files(request)
     page |= content.build_content(request, status, formats, has_table=files.table is not None)
     page["attachments"] = list(attachments.iter_previews(request.record, files.attachments))
+    page["placed_files"] = attachments.place_files(page["attachments"], has_table=files.table is not None)
     if status.kind == "pending":
         page["checklist"] = description.list_checklist_items(names.format_name)
         page["uncounted"] = description.describe_uncounted_answers(names.format_name)

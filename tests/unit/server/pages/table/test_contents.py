@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import base64
+import hashlib
 import random
 import re
 from decimal import Decimal
@@ -156,9 +156,8 @@ def test_user_text_stays_text(open_request):
     for html in (page.response.text, summary.response.text):
         assert "<script>alert" not in html
         assert "onload" not in html
-    assert re.findall(r'<img src="([^"]+)', page.response.text) == [
-        f"data:image/png;base64,{base64.b64encode(PNG).decode()}"
-    ]
+    (image_url,) = re.findall(r'<img src="([^"]+)', page.response.text)
+    assert image_url.endswith(hashlib.sha256(PNG).hexdigest())
     assert "a[U+202E]b" in page.text
     assert "\r\n'=cmd()," in page.press("Download all rows as CSV").response.content.decode()
     download = page.press("Download a").response
