@@ -25,7 +25,8 @@ from airflow_handoff.hitl.presentation.checklist import capitalize_you
 from airflow_handoff.hitl.presentation.rounds import describe_actions
 from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.votes import describe_vote_to_voter, list_current_votes
+from airflow_handoff.hitl.vote_rounds import list_current_votes
+from airflow_handoff.hitl.votes import describe_vote_to_voter
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.limits import RateLimiter
 from airflow_handoff.server.pages import forms

@@ -127,8 +127,7 @@ def build_page(
         page["details"] = list(details.iter_details(request, names, formats))
         page |= _build_pending_content(request, user, allowed_options)
         if request.state and request.state.policy and request.state.policy.max_rounds > 1:
-            page |= rounds.build_actions(Viewer(user).check_access(request))
-            page["round_changes"] = rounds.compare_with_previous_round(request.state, formats)
+            page |= rounds.build_content(Viewer(user).check_access(request), formats)
         page |= _build_input_content(page, user, formats, form_data, error)
         page["masked_fields"] = content.list_secret_fields(request) if page["read_only"] else []
         page["enter_submits"] = _has_single_input_and_button(page)
