@@ -149,6 +149,7 @@ class Recovery(_Model):
     version: int
     question_number: int
     call_name: str | None = None
+    once_names: list[str] | None = None
     is_repeated: bool = False
     is_correction: bool = False
     rejects: bool = False

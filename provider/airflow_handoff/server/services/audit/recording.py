@@ -126,6 +126,8 @@ def _build_recovery_record(request: StoredRequest) -> entries.Recovery:
     if isinstance(call, Mapping) and "name" in call:
         recovery.call_name = replay.hash_name(call["name"])
         recovery.is_repeated = bool(call.get("is_repeated"))
+        if "once_names" in call:
+            recovery.once_names = call["once_names"]
     return recovery
 
 
