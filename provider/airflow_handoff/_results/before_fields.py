@@ -10,6 +10,7 @@ from typing import Any
 from pydantic import BaseModel, PydanticUserError
 
 from airflow_handoff._results import display, keys
+from airflow_handoff._results.sets import sort_sets
 from airflow_handoff._results.values import to_jsonable
 from airflow_handoff._schema.formats import FIELD_COMPARISON
 from airflow_handoff.compat import secrets
@@ -120,15 +121,8 @@ def _build_declared_schema(result: Any) -> dict[str, Any]:
 
 
 def _sort_sets(json_value: Any, value: Any) -> Any:
-    """Sort the lists that stand for the sets in *value*, whose order differs between processes."""
-    if isinstance(json_value, dict):
-        fields = {str(key): item for key, item in keys.get_field_values(value).items()}
-        return {key: _sort_sets(item, fields.get(key)) for key, item in json_value.items()}
-    if isinstance(json_value, list) and isinstance(value, set | frozenset):
-        return sorted(json_value, key=dump_sorted_json)
-    if isinstance(json_value, list) and isinstance(value, list | tuple) and len(value) == len(json_value):
-        return list(map(_sort_sets, json_value, value))
-    return json_value
+    """Sort sets as text, even those of numbers, because stored digests cover this order."""
+    return sort_sets(json_value, value, dump_sorted_json)
 
 
 def _match_result_fields(json_value: Any, result: Any) -> Any:

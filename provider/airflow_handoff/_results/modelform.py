@@ -15,6 +15,7 @@ from pydantic.json_schema import GenerateJsonSchema
 from pydantic_core import to_jsonable_python
 
 from airflow_handoff._results import keys
+from airflow_handoff._results.sets import sort_sets
 from airflow_handoff._results.values import is_numpy_scalar
 from airflow_handoff.compat.taskflow import allow_deserialization
 from airflow_handoff.exceptions import InvalidQuestion
@@ -239,11 +240,12 @@ def to_form_value(value: Any, label: str = "the result") -> Any:
     :raises InvalidQuestion: If that is not possible.
     """
     try:
-        return to_jsonable_python(value, by_alias=True, round_trip=True, fallback=_convert_numpy_scalar)
+        json_value = to_jsonable_python(value, by_alias=True, round_trip=True, fallback=_convert_numpy_scalar)
     except ValueError as error:
         raise InvalidQuestion(
             f"{label} cannot be edited because it is not JSON serializable: {error}"
         ) from None
+    return sort_sets(json_value, value)
 
 
 def _convert_numpy_scalar(value: Any) -> Any:

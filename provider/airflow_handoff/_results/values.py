@@ -8,15 +8,17 @@ from typing import Any
 
 from pydantic_core import to_jsonable_python
 
+from airflow_handoff._results.sets import sort_sets
 from airflow_handoff.compat import comms
 from airflow_handoff.hitl.fields.base import Path
 
 
 def to_jsonable(value: object, *, round_trip: bool = False) -> Any:
     """Convert a value to JSON types. With *round_trip*, computed fields are omitted."""
-    return to_jsonable_python(
+    json_value = to_jsonable_python(
         value, by_alias=True, round_trip=round_trip, inf_nan_mode="strings", fallback=_extract_data
     )
+    return sort_sets(json_value, value)
 
 
 def _extract_data(value: Any) -> Any:

@@ -1,0 +1,48 @@
+"""A set has the same order in every process."""
+
+from __future__ import annotations
+
+import enum
+import json
+import string
+
+import pytest
+from pydantic import BaseModel, RootModel
+from tests.unit.results.approvals import Approval
+
+from airflow_handoff._results.modelform import to_form_value
+from airflow_handoff._results.values import to_jsonable
+
+LABELS = list(string.ascii_lowercase)
+Team = enum.Enum("Team", {"SALES": "sales"})
+
+
+class Ticket(BaseModel):
+    """A result with a set."""
+
+    title: str = "Lamp"
+    tags: set[str] = set(LABELS)
+
+
+@pytest.mark.parametrize("convert", [to_form_value, to_jsonable])
+@pytest.mark.parametrize(
+    ("value", "expected"),
+    [
+        ([Ticket()], [{"title": "Lamp", "tags": LABELS}]),
+        (RootModel[set[str]](set(LABELS)), LABELS),
+        ({Team.SALES: {frozenset(LABELS)}}, {"sales": [LABELS]}),
+        ({"ids": {16, 2, 100}, "steps": ["b", "a"]}, {"ids": [2, 16, 100], "steps": ["b", "a"]}),
+    ],
+)
+def test_sets_are_sorted_wherever_they_are(convert, value, expected):
+    """Lists keep their order."""
+    assert convert(value) == expected
+
+
+def test_another_order_of_a_set_is_no_correction(driver):
+    """The form of a request from an earlier release has any order."""
+    approval = Approval(driver, Ticket(tags=set(LABELS)), Ticket, edit=True)
+    assert approval.state.question.form["tags"].value == LABELS
+    assert json.loads(approval.state.result.value)["tags"] == LABELS
+    approval.approve(title="Shade", tags=LABELS[::-1])
+    assert approval.xcom("diff") == {"title": {"before": "Lamp", "after": "Shade"}}
