@@ -179,7 +179,8 @@ def _fits_control(part: _Part) -> bool:
     if not isinstance(value, str):
         keys = [_Part("", _ANY_TYPE, key) for key in value] if isinstance(value, Mapping) else []
         return all(map(_fits_control, (*keys, *_list_children(part))))
-    if value != value.lstrip() or _FRACTION_OF_A_SECOND.search(value):
+    unindented = value.lstrip("\N{IDEOGRAPHIC SPACE}")
+    if unindented != value.lstrip() or _FRACTION_OF_A_SECOND.search(value):
         return False
     if part.is_prose:
         return not Prose(value).has_hidden_chars

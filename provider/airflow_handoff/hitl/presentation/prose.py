@@ -35,6 +35,9 @@ _NO_BREAK_SPACES = "\u00a0\u202f"
 _SINGLE_NO_BREAK_SPACE = rf"[{_NO_BREAK_SPACES}](?<=\S.)(?=\S)"
 #: A name or a number whose only spaces are no-break spaces is not a sentence.
 _SIGN_OF_A_SENTENCE = r"[ \n!?:;\u00bb]|\.\Z"
+#: Chinese and Japanese indent a paragraph with ideographic spaces. In code or before a name, they are errors.
+_PARAGRAPH_INDENT = r"(?m)^\u3000+(?=[^\s!-~]|\S.*[\u3002\uff01\uff1f])"
+_IDEOGRAPHIC_PUNCTUATION = r"[\u3001\u3002\u300d\uff01\uff0c\uff1a\uff1f]"
 _LINE_ENDS = r"[ \t](?<![ \t].)[ \t]*(?=\r?\n|\Z)|\n(?<!\n\n)\n*\Z"
 #: In a script, this whitespace decides whether the line is continued.
 _AFTER_BACKSLASH = r"\\[^\S\n]+"
@@ -117,13 +120,15 @@ def _select_ordinary_positions(text: str, invisible: set[int]) -> set[int]:
 
 
 def _find_typographic_positions(text: str) -> set[int]:
-    """Find the emoji, joiners and no-break spaces that are part of correct writing."""
+    """Find the emoji, joiners, indents and no-break spaces that are part of correct writing."""
     import regex  # It knows the properties of Unicode, but is slow to import.
 
     matches = regex.finditer(f"{_EMOJI}|{_JOINER}", text)
     positions = {index for match in matches for index in range(*match.span())}
     if re.search(_SIGN_OF_A_SENTENCE, text):
         positions |= _find_positions(_SINGLE_NO_BREAK_SPACE, text)
+    if has_several_lines(text) or re.search(_IDEOGRAPHIC_PUNCTUATION, text):
+        positions |= _find_positions(_PARAGRAPH_INDENT, text)
     return positions - _find_positions(_ADDRESS, text)
 
 

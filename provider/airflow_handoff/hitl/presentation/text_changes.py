@@ -7,11 +7,11 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Literal, NamedTuple
 
-from airflow_handoff.hitl.presentation.prose import Prose
+from airflow_handoff.hitl.presentation.prose import Prose, has_several_lines
 from airflow_handoff.hitl.presentation.text import reveal_invisible, spell_out_char, truncate_at_word
 from airflow_handoff.hitl.presentation.text_comparison import Span, compare_texts
 
-#: Values up to this length are read at a glance, and are shown whole.
+#: Single lines up to this length are read at a glance, and are shown whole.
 MAX_SHORT_CHARS = 80
 _CONTEXT_CHARS = 60
 _MIN_FOLDED_CHARS = 40
@@ -45,13 +45,22 @@ def select_long_texts(old: object, new: object) -> tuple[str, str] | None:
     """Return the texts by which to compare two JSON values, or ``None`` if they are shown whole."""
     if type(old) is not type(new) or not isinstance(old, str | list | dict):
         return None
-    if max(len(str(old)), len(str(new))) <= MAX_SHORT_CHARS:
+    is_short = max(len(str(old)), len(str(new))) <= MAX_SHORT_CHARS
+    if is_short and not _has_multiline_text([old, new]):
         return None
     old_text = _convert_to_text(old)
     new_text = _convert_to_text(new)
     if old_text == new_text and old != new:  # An item can imitate the layout.
         return json.dumps(old, ensure_ascii=False), json.dumps(new, ensure_ascii=False)
     return old_text, new_text
+
+
+def _has_multiline_text(value: object) -> bool:
+    if isinstance(value, dict):
+        return any(map(_has_multiline_text, value.values()))
+    if isinstance(value, list):
+        return any(map(_has_multiline_text, value))
+    return isinstance(value, str) and has_several_lines(value)
 
 
 def _convert_to_text(value: object) -> str:

@@ -7,7 +7,14 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 _UNSPACED_SCRIPTS = r"\p{Han}\p{scx=Hiragana}\p{scx=Katakana}\p{Thai}\p{Lao}\p{Khmer}\p{Myanmar}\p{Tibetan}"
-_NUMBER = r"[0-9]+(?:[.,][0-9]+){1,4}"
+_SIGN = r"[\-+\u00b1\u2010-\u2014\u2212\uff0b\uff0d]"
+_DIGITS = r"\d++(?:[.,]\d++){0,4}"
+#: A sign or a leading point belongs to its number, because a line through it alone could not be seen.
+_NUMBER = (
+    rf"(?<![0-9A-Za-z.])(?:{_SIGN}(?:\p{{Sc}} ?)?\.?|\.){_DIGITS}"
+    rf"|{_DIGITS}{_SIGN}(?!\w)"
+    r"|[0-9]+(?:[.,][0-9]+){1,4}"
+)
 #: Each token includes the space before it, because separate spaces would match in unrelated sentences.
 _TOKEN = rf"(?V1) ?(?:{_NUMBER}|[a-zA-Z]++(?!\w)|[\w--[{_UNSPACED_SCRIPTS}]]+|\*{{3,}}|(?! )\X)| "
 #: The time grows with the product of the length and the edits, so texts with more count as rewritten.

@@ -47,8 +47,9 @@ def build_question_modal(
     :param has_comment: Whether to add a box for the comment. A modal cannot collapse one.
     """
     view = build_message_modal(question.subject)
+    controls = Form(question.form, FORMATS).controls
     view["blocks"] += [
-        *map(_build_field_block, Form(question.form, FORMATS).controls.values()),
+        *(_build_field_block(name, control) for name, control in controls.items()),
         _build_input_block(
             OPTION_BLOCK_ID, "Your answer", _build_select_element(question.options, option), optional=False
         ),
@@ -64,7 +65,7 @@ def build_question_modal(
     }
 
 
-def _build_field_block(control: Control) -> dict[str, Any]:
+def _build_field_block(name: str, control: Control) -> dict[str, Any]:
     field_type = control.kind
     text = control.kind.format_for_input(control.current, FORMATS)
     if control.widget == "fixed":
@@ -76,7 +77,8 @@ def _build_field_block(control: Control) -> dict[str, Any]:
         selected_index = values.index(text) if text in values else None
         element = _build_select_element(labels, selected_index)
     else:
-        element = {"type": "plain_text_input", "multiline": control.widget == "long"}
+        widget = control.lone_text_widget if name == "value" else control.widget
+        element = {"type": "plain_text_input", "multiline": widget == "long"}
         if text:
             element["initial_value"] = text
         if field_type.checks_type:

@@ -118,3 +118,20 @@ def test_a_list_of_texts_is_compared_as_prose():
     assert select_long_texts([LETTER], [LETTER, "Thanks"]) == (f"• {LETTER}", f"• {LETTER}\n\n• Thanks")
     old, new = select_long_texts([LETTER, "Thanks"], [f"{LETTER}\n\n• Thanks"])
     assert old != new
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [("-50", "50"), ("1.50", "\u22121.50"), ("+5", "-5"), ("-€50", "€50"), ("50-", "50"), (".5", "5")],
+)
+def test_a_sign_is_marked_with_its_number(old, new):
+    """A line through a minus cannot be seen."""
+    marked = mark_changes(f"Your balance is {old} as of today.", f"Your balance is {new} as of today.")
+    assert [text for kind, text in marked.passages if kind != "context"] == [old, new]
+
+
+@pytest.mark.parametrize("wrap", [str, lambda text: [text], lambda text: {"config": text}])
+def test_a_short_text_of_several_lines_is_compared(wrap):
+    """Side by side, its indentation would be lost."""
+    texts = select_long_texts(wrap("db:\nport: 1"), wrap("db:\n  port: 1"))
+    assert ("inserted", "␣␣") in mark_changes(*texts).passages

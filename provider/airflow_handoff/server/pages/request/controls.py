@@ -24,6 +24,7 @@ from airflow_handoff.hitl.fields.schema import list_json_types
 from airflow_handoff.hitl.fields.untyped import LinesOrJson, TextOrJson
 from airflow_handoff.hitl.presentation.markdown import MAX_UNSCROLLED_ROWS
 from airflow_handoff.hitl.presentation.prose import describe_whitespace
+from airflow_handoff.hitl.presentation.sentences import has_several_sentences
 from airflow_handoff.hitl.presentation.text import reveal_invisible, truncate_at_word
 from airflow_handoff.hitl.presentation.text_changes import MAX_SHORT_CHARS
 from airflow_handoff.hitl.question import COMMENT, MAX_INPUT_BYTES, FormField
@@ -68,13 +69,29 @@ class Control:
     @property
     def widget(self) -> str:
         """The name of the template branch that renders the control."""
-        schema = self.kind.schema
-        is_long = schema.get("format") == "multiline" or schema.get("maxLength", 0) > _LONG_TEXT_CHARS
-        if self.kind.control == "text" and (
-            is_long or self.is_comment or "\n" in self._format_initial_texts()[0]
-        ):
+        if self.kind.control == "text" and self._takes_line_breaks():
             return "long"
         return self.kind.control
+
+    @property
+    def lone_text_widget(self) -> str:
+        """The widget if the control has the whole result. A long one is prose even as a single sentence."""
+        if self.widget == "text" and self._is_free_text and _is_long_text(self.current):
+            return "long"
+        return self.widget
+
+    @property
+    def _is_free_text(self) -> bool:
+        return self.kind.schema.keys().isdisjoint(("format", "pattern"))
+
+    def _takes_line_breaks(self) -> bool:
+        schema = self.kind.schema
+        if schema.get("format") == "multiline" or schema.get("maxLength", 0) > _LONG_TEXT_CHARS:
+            return True
+        text = self._format_initial_texts()[0]
+        if self.is_comment or "\n" in text:
+            return True
+        return self._is_free_text and has_several_sentences(text)
 
     @property
     def hint(self) -> str:
