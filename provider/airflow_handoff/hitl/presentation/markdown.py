@@ -20,6 +20,8 @@ if TYPE_CHECKING:
 
 #: Longer input is truncated before parsing.
 MAX_CHARS = MAX_BODY_CHARS
+#: The parser drops blocks that are nested more deeply.
+MAX_NESTING = 20
 #: Wider tables are rendered one cell per line, because email and chat clients wrap long lines.
 MAX_TABLE_WIDTH_CHARS = 76
 _NUMBER = re.compile(r"[-+]?[\d.,' ]*\d")
@@ -36,7 +38,7 @@ _SHORT_NUMBER = re.compile(r"-?\d[\d.,'\u2019\u00a0\u202f]{0,30}")
 _AFTER_WWW = re.compile(r"[\w-]+(?:\.[\w-]+)+(?:/[^\s<]*[^\s<.,:;!?)])?")
 _MAX_ADDRESS_CHARS = 10_000
 #: A path on the host that serves the page.
-_OWN_HOST = re.compile(r"/(?![/\\])")
+OWN_HOST = re.compile(r"/(?![/\\])")
 #: Longer code blocks are not highlighted, because some lexers take quadratic time.
 _MAX_HIGHLIGHTED_CHARS = 5_000
 #: The languages that are highlighted.
@@ -48,7 +50,13 @@ def _get_parser(*, for_html: bool = False, on_page: bool = False) -> MarkdownIt:
     from markdown_it import MarkdownIt
 
     # Email clients remove checkboxes and have no stylesheet for code, so only pages get them.
-    options = {"html": False, "maxNesting": 20, "breaks": True, "linkify": for_html, "tasklists": on_page}
+    options = {
+        "html": False,
+        "maxNesting": MAX_NESTING,
+        "breaks": True,
+        "linkify": for_html,
+        "tasklists": on_page,
+    }
     highlighter = _highlight_code if on_page else None
     parser = MarkdownIt("commonmark", {**options, "highlight": highlighter})
     parser.enable(["table", "strikethrough"]).disable(["html_block", "html_inline"])
@@ -103,7 +111,7 @@ def _replace_images(parts: Sequence[Token], *, on_page: bool) -> Iterator[Token]
     for part in parts:
         link_depth += {"link_open": 1, "link_close": -1}.get(part.type, 0)
         source = str(part.attrs.get("src", ""))
-        if part.type != "image" or (on_page and _OWN_HOST.match(source)):
+        if part.type != "image" or (on_page and OWN_HOST.match(source)):
             yield part
             continue
         is_data = source.lower().startswith("data:")
@@ -322,7 +330,7 @@ def _render_table(rows: Sequence[Sequence[str]], aligned: bool) -> str:
     head, *body = rows
     if not any(head):
         return "\n".join(": ".join(row) for row in body)
-    if sum(widths) + 2 * (len(widths) - 1) > MAX_TABLE_WIDTH_CHARS:
+    if body and sum(widths) + 2 * (len(widths) - 1) > MAX_TABLE_WIDTH_CHARS:
         labelled_rows = ["\n".join(_label_cells(head, row)) for row in body]
         return "\n\n".join(f"Row {number}\n{row}" for number, row in enumerate(labelled_rows, 1))
     if not aligned:

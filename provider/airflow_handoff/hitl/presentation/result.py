@@ -14,6 +14,7 @@ from airflow_handoff.hitl.fields.numbers import format_count, format_row_count
 from airflow_handoff.hitl.fields.rendering import Layout
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.presentation.field_changes import FieldComparison, render_comparison
+from airflow_handoff.hitl.presentation.hidden_words import hides_words, is_unsafe_in_airflow
 from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
 from airflow_handoff.hitl.presentation.table_sums import describe_sums, parse_sums
 from airflow_handoff.hitl.presentation.text import escape_markdown, reveal_invisible
@@ -26,6 +27,8 @@ TOO_LARGE_NOTICE = (
     f"**The result is not shown, because it has more than {MAX_CHARS:,} characters.** Review it in the "
     "task's XCom `handoff_result` before you approve."
 )
+_RESULT_HEADING = "\n\n### Result\n\n"
+_DESCRIPTION_HEADING = "\n\n### Description\n\n"
 ROWS_ADVICE = "Handoff's request page has all of them."
 #: Up to 0.7, the task put this into the HITL row instead.
 _EARLIER_ROWS_ADVICE = (
@@ -48,7 +51,8 @@ def render_result(
         return TOO_LARGE_NOTICE
     value = json.loads(result.value)
     if result.markdown:
-        return str(value)
+        text = str(value)
+        return rendering.render_value(text, formats, layout=layout) if hides_words(text) else text
     if result.is_outdated and result.is_correctable:
         omit = {*omit, *result.edited, *list_computed_fields(result)}
     if omit or result.table:
@@ -94,6 +98,15 @@ def _render_with_comparison(result: ShownResult, formats: Formats, omit: Collect
     if comparison is None:
         return text
     return _join_paragraphs(render_comparison(comparison, formats), text and "**All fields**", text)
+
+
+def _render_for_airflow(result: ShownResult, formats: Formats) -> str:
+    """Return a result for the Airflow UI, which drops HTML and loads every image."""
+    if result.markdown and result.value is not None:
+        text = str(json.loads(result.value))
+        if is_unsafe_in_airflow(text):
+            return rendering.render_value(text, formats, layout=Layout.MESSAGE)
+    return _render_with_comparison(result, formats)
 
 
 def list_computed_fields(result: ShownResult) -> set[str]:
@@ -173,7 +186,7 @@ def render_full_body(state: RequestState, formats: Formats = ENGLISH) -> str | N
             return state.question.body
         return _join_paragraphs(state.question.body, files)
     parts = (
-        _render_with_comparison(state.result, formats),
+        _render_for_airflow(state.result, formats),
         _render_table_summary(state.table, with_rows=True),
         files,
     )
@@ -183,10 +196,46 @@ def render_full_body(state: RequestState, formats: Formats = ENGLISH) -> str | N
 def _join_body_and_result(body: str, result: str) -> str:
     if not body:
         return result
-    # An unclosed comment or code block in the body would swallow what follows it.
-    if any(mark in body for mark in ("<", "```", "~~~")):
-        return f"### Result\n\n{result}\n\n### Description\n\n{body}"
-    return f"{body}\n\n### Result\n\n{result}"
+    if _may_swallow_result(body):
+        return f"{_RESULT_HEADING.lstrip()}{result}{_DESCRIPTION_HEADING}{body}"
+    return f"{body}{_RESULT_HEADING}{result}"
+
+
+def _may_swallow_result(body: str) -> bool:
+    """Return whether a body may have an unclosed comment or code block, which would hide what follows it."""
+    return any(mark in body for mark in ("<", "```", "~~~"))
+
+
+def extract_description(row_body: str, result: ShownResult, form_values: Mapping[str, Any]) -> str:
+    """Return the body of a HITL row without its result.
+
+    :param result: The result after the last correction.
+    :param form_values: The row's form, which has the values before that correction.
+    """
+    if not result.is_private:
+        return result.notice
+    body = upgrade_row_body(row_body)
+    # Both parts can have such headings of their own, so those of the result are skipped.
+    result_text = f"\n\n{_render_uncorrected_result(result, form_values)}"
+    if body.startswith(_RESULT_HEADING.lstrip()) and _DESCRIPTION_HEADING in body:
+        description = body.split(_DESCRIPTION_HEADING, result_text.count(_DESCRIPTION_HEADING) + 1)[-1]
+        if _may_swallow_result(description):
+            return description
+    heading = re.compile(f"(?={_RESULT_HEADING})")  # Two headings in a row share their blank line.
+    starts = [match.start() for match in heading.finditer(body)]
+    if not starts:
+        return ""
+    own_heading_count = max(len(starts) - len(heading.findall(result_text)) - 1, 0)
+    return body[: starts[own_heading_count]]
+
+
+def _render_uncorrected_result(result: ShownResult, form_values: Mapping[str, Any]) -> str:
+    if result.markdown:
+        value = form_values.get("value")
+    else:
+        value, _ = split_into_fields(result, {})
+        value |= {key: form_values.get(to_field_name(key)) for key in result.edited}
+    return _render_for_airflow(ShownResult(value=json.dumps(value), markdown=result.markdown), ENGLISH)
 
 
 def upgrade_row_body(body: str) -> str:
@@ -202,7 +251,7 @@ def render_corrected_body(description: str, result: ShownResult) -> str:
         advice = "The result was corrected. Handoff's request page has the released rows."
         text = _join_paragraphs(advice, _render_with_comparison(result, ENGLISH))
     else:
-        text = _render_with_comparison(result, ENGLISH)
+        text = _render_for_airflow(result, ENGLISH)
     return _join_body_and_result(description, text)
 
 
