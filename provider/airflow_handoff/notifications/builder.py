@@ -300,37 +300,55 @@ def build_notifications(
     state = get_request_state(context)
     now = now or datetime.now(timezone.utc)
     destinations = addresses or {}
-    if people is None:
-        email_by_recipient = find_recipients(context, now)
-    else:
-        email_by_recipient = dict.fromkeys(map(Respondent.from_value, people), "")
+    email_by_recipient = _select_recipients(context, people, now)
     builder = _NotificationBuilder(context, state, base_url, now)
     keys = _load_masked_keys() if signed and state.signed_links else None
     notifications = [builder.build(person=None, address=channel, keys=None) for channel in shared]
     # Explicit recipients of unsigned notifications do not need an account.
-    needs_accounts = keys or people is None
-    deactivated_ids = _fetch_deactivated_ids(context, tuple(email_by_recipient)) if needs_accounts else ()
-    unlisted = [
-        user for user in email_by_recipient if account_emails and not {user.id, user.name} & set(destinations)
-    ]
-    emails = _fetch_account_emails(context, unlisted)
+    if keys or people is None:
+        email_by_recipient = _drop_deactivated_users(context, email_by_recipient)
+    emails = _fetch_account_emails(context, email_by_recipient, destinations) if account_emails else {}
+    # A notifier that posts only to shared channels needs no personal addresses.
+    needs_addresses = bool(destinations or account_emails or not shared)
+    for recipient, email in email_by_recipient.items():
+        address = _find_address(recipient, email, destinations, address_of) or emails.get(recipient.id)
+        if address and not _is_duplicate_outcome(builder, address, notifications):
+            notifications.append(builder.build(recipient, address, keys))
+        elif builder.is_open and needs_addresses:
+            log.warning(
+                "Not notifying %s because this notifier has no address for that user.", recipient.name
+            )
+    return notifications
+
+
+def _select_recipients(
+    context: Context, people: Iterable[Any] | None, now: datetime
+) -> dict[Respondent, str]:
+    if people is None:
+        return find_recipients(context, now)
+    return dict.fromkeys(map(Respondent.from_value, people), "")
+
+
+def _drop_deactivated_users(
+    context: Context, email_by_recipient: Mapping[Respondent, str]
+) -> dict[Respondent, str]:
+    deactivated_ids = _fetch_deactivated_ids(context, tuple(email_by_recipient))
+    active_recipients = {}
     for recipient, email in email_by_recipient.items():
         if recipient.id in deactivated_ids:
             log.warning(
                 "Not notifying %s because there is no active account with this ID or name.", recipient.name
             )
-            continue
-        address = _find_address(recipient, email, destinations, address_of) or emails.get(recipient.id)
-        # A notifier that posts only to shared channels needs no personal addresses.
-        if not address and builder.is_open and (destinations or account_emails or not shared):
-            log.warning(
-                "Not notifying %s because this notifier has no address for that user.", recipient.name
-            )
-        # Avoid a duplicate if the requester is also an assignee under another name.
-        is_duplicate = not builder.is_open and any(other.address == address for other in notifications)
-        if address and not is_duplicate:
-            notifications.append(builder.build(recipient, address, keys))
-    return notifications
+        else:
+            active_recipients[recipient] = email
+    return active_recipients
+
+
+def _is_duplicate_outcome(
+    builder: _NotificationBuilder, address: str, notifications: Sequence[Notification]
+) -> bool:
+    """Return whether an address already gets the outcome. A requester can be an assignee by another name."""
+    return not builder.is_open and any(other.address == address for other in notifications)
 
 
 def _load_masked_keys() -> LinkKeys:
@@ -355,9 +373,13 @@ def _find_address(
     return address_of(Respondent.from_value(email))
 
 
-def _fetch_account_emails(context: Context, recipients: Sequence[Respondent]) -> Mapping[str, str]:
+def _fetch_account_emails(
+    context: Context, recipients: Iterable[Respondent], addresses: Mapping[str, str]
+) -> Mapping[str, str]:
+    """Look up the email addresses of the recipients who are not in *addresses*."""
+    unlisted = [user for user in recipients if user.id not in addresses and user.name not in addresses]
     try:
-        return plugin_calls.fetch_email_addresses(context["ti"], recipients)
+        return plugin_calls.fetch_email_addresses(context["ti"], unlisted)
     except Exception as error:
         log.debug("Could not look up email addresses: %s", error)
         return {}

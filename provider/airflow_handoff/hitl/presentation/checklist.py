@@ -153,6 +153,13 @@ def _group_by_assignee(delegator_by_user: Mapping[Respondent, Respondent | None]
 def _build_group_lines(rules: Rules, votes: Sequence[Vote], awaited: Sequence[Awaited]) -> list[Line]:
     if not rules.groups:
         return []
+    lines = _seat_approvals(rules, votes, awaited)
+    lines = _add_substitutes(lines, rules, votes, awaited)
+    return _add_movable_votes(lines, rules, votes)
+
+
+def _seat_approvals(rules: Rules, votes: Sequence[Vote], awaited: Sequence[Awaited]) -> list[Line]:
+    """Return a line for each group, with its approvals and the members who can complete it."""
     approvals = [vote for vote in votes if vote.approved]
     approvers = list_seated_users(approvals)
     slots = _choose_slots(rules.groups, approvers, [entry.assignee for entry in awaited])
@@ -164,8 +171,15 @@ def _build_group_lines(rules: Rules, votes: Sequence[Vote], awaited: Sequence[Aw
         )
         candidates = _list_candidates(group, awaited) if len(members) < group.required else ()
         lines.append(Line(group.name, len(members), group.required, group_approvals, candidates))
-    lines = _add_substitutes(lines, rules, votes, awaited)
-    # Without these, a user would look required although the other groups' members can decide alone.
+    return lines
+
+
+def _add_movable_votes(lines: Sequence[Line], rules: Rules, votes: Sequence[Vote]) -> list[Line]:
+    """List with each incomplete group the approvals that another group can spare.
+
+    Without these, a user would look required although the other groups' members can decide alone.
+    """
+    lines = list(lines)
     sources = [line for line in lines if line.substitutes or 0 < line.missing < len(line.awaited)]
     spare_votes = [vote for line in sources for vote in line.approvals]
     for index, (line, group) in enumerate(zip(lines, rules.groups, strict=True)):
