@@ -274,6 +274,11 @@ class Answer(Decision, Receipt):
         return self.changed is not None
 
     @property
+    def requests_changes(self) -> bool:
+        """Whether it is a rejection that asks for a new draft."""
+        return self.final is False
+
+    @property
     def is_callback(self) -> bool:
         """Whether an external system sent it."""
         return self.body_sha256 is not None

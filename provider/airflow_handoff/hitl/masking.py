@@ -15,7 +15,7 @@ from airflow_handoff.hitl.question import to_field_name
 from airflow_handoff.hitl.shown_masks import ShownMasks
 from airflow_handoff.hitl.state import MaskedCells, RequestState, ShownResult
 from airflow_handoff.hitl.tables.correction import Correction, Form, Redact
-from airflow_handoff.hitl.votes import list_current_votes
+from airflow_handoff.hitl.vote_rounds import list_current_votes
 
 #: ``redact_in_task`` or ``redact_on_server``, which take a value and the names in ``not_secret``.
 ProcessMasker = Callable[[Any, Collection[str]], Any]

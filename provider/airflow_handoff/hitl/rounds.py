@@ -8,6 +8,7 @@ from typing import Any
 
 from airflow_handoff.hitl.question import Question, Vote
 from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.vote_rounds import group_votes_by_round
 
 
 @dataclass(frozen=True)
@@ -48,27 +49,12 @@ class Review:
 
 def list_comments(state: RequestState, votes: Sequence[Vote]) -> tuple[ReviewComment, ...]:
     """Return the comments of the earlier votes, followed by those of *votes*, which belong to this round."""
-    numbered_votes = [*_number_earlier_votes(state), *((state.round, vote) for vote in votes)]
+    rounds = group_votes_by_round(state)
+    superseded = [vote for vote in rounds[-1] if vote not in state.votes]
+    rounds[-1] = (*superseded, *votes)
     return tuple(
         ReviewComment((vote.respondent or vote.counts_for).name, vote.comment, number, vote.approved)
-        for number, vote in numbered_votes
+        for number, round_votes in enumerate(rounds, 1)
+        for vote in round_votes
         if vote.comment
     )
-
-
-def _number_earlier_votes(state: RequestState) -> list[tuple[int, Vote]]:
-    """Votes do not record their round, but each round ends with its last required rejection."""
-    required_rejections = state.policy.required_rejections if state.policy else 1
-    numbered_votes = []
-    number = 1
-    rejections = 0
-    for vote in state.earlier:
-        numbered_votes.append((min(number, state.round), vote))
-        if not vote.approved:
-            rejections += 1
-        elif vote.changed:  # A correction discards the rejections before it.
-            rejections = 0
-        if rejections == required_rejections:
-            number += 1
-            rejections = 0
-    return numbered_votes

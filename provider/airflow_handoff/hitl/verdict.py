@@ -217,8 +217,13 @@ def _apply_vote(state: RequestState, decision: Counted) -> RequestState:
         corrected_question = state.question.filled_in(drop_comment(decision.vote.params_input))
         state = state.replace_question(corrected_question)
     elif isinstance(decision, Revised) and decision.question is not None:
-        updates = {"votes": (), "earlier": (*state.earlier, *decision.votes), "round": state.round + 1}
+        # The deciding voter may have replaced their own correction, and with it its comment.
+        corrections = [vote.model_copy(update={"comment": None}) for vote in discarded if vote.changed]
+        earlier = (*state.earlier, *corrections, *decision.votes)
+        updates = {"votes": (), "earlier": earlier, "round": state.round + 1}
         updates |= {"level": 0, "reminders": 0, "asked_at": None, "turned_away": ()}
+        # The new draft may have the same digest, and must be announced all the same.
+        updates["notified"] = dict.fromkeys(state.notified, "")
         state = state.replace_question(decision.question)
     else:
         # A correction outlives its vote, which is the only record of its author.

@@ -17,14 +17,13 @@ def group_votes_by_round(state: RequestState) -> list[tuple[Vote, ...]]:
     if state.round == 1:
         return [(*state.earlier, *state.votes)]
     ends = _find_round_ends(state.earlier, state.required_rejections)[: state.round - 1]
-    rounds = _split_votes((*state.earlier, *state.votes), ends)
-    if ends and not any(map(_is_correction, rounds[-1])) and not _get_reopening_notice(state):
+    ends += [len(state.earlier)] * (state.round - 1 - len(ends))
+    votes = (*state.earlier, *state.votes)
+    if not any(map(_is_correction, votes[ends[-1] :])) and not _get_reopening_notice(state):
         # Nothing has superseded a vote of this round. The count can differ for a request from 0.10 or
         # earlier, which lacks a correction if its author went on to end the round.
         ends[-1] = len(state.earlier)
-        rounds = _split_votes((*state.earlier, *state.votes), ends)
-    unknown_rounds: list[tuple[Vote, ...]] = [()] * (state.round - len(rounds))
-    return [*unknown_rounds, *rounds]
+    return _split_votes(votes, ends)
 
 
 def list_current_votes(state: RequestState) -> tuple[Vote, ...]:

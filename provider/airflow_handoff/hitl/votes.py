@@ -22,6 +22,7 @@ from airflow_handoff.hitl.policy import Rules, needed_approvals, unfilled
 from airflow_handoff.hitl.question import APPROVE, Respondent, Vote
 from airflow_handoff.hitl.seating import list_seated_users, seat_votes
 from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.vote_rounds import list_current_votes
 
 _NUMBER_WORDS = ("no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine")
 
@@ -217,23 +218,19 @@ def describe_missing_approvals(rules: Rules, votes: Sequence[Vote]) -> tuple[str
 
 def have_all_voted(rules: Rules, votes: Sequence[Vote], level: int) -> bool:
     """Return whether all users who are eligible at *level* or later have voted."""
+    return count_outstanding_votes(rules, votes, level) == 0
+
+
+def count_outstanding_votes(rules: Rules, votes: Sequence[Vote], level: int) -> int | None:
+    """Count the users of *level* or a later one who have not voted. Return ``None`` if any user can vote."""
     current_users = list_users_at_level(rules, level)
     if not current_users:
-        return False
+        return None
     eligible_users = rules.able(chain(current_users, *(step.people for step in rules.levels[level:])))
     voters = [vote.counts_for for vote in votes if vote.counts_for.is_one_of(eligible_users)]
+    outstanding_count = sum(not user.is_one_of(voters) for user in eligible_users)
     # Names are not unique, so the number of votes must match too.
-    return len(eligible_users) <= len(voters) and all(user.is_one_of(voters) for user in eligible_users)
-
-
-def list_current_votes(state: RequestState) -> tuple[Vote, ...]:
-    """Return the votes of this round, including those that a correction superseded."""
-    if state.round == 1:
-        return (*state.earlier, *state.votes)
-    # Votes do not record their round.
-    start = state.asked_at
-    superseded = (vote for vote in state.earlier if start and vote.responded_at and vote.responded_at > start)
-    return (*superseded, *state.votes)
+    return max(outstanding_count, len(eligible_users) - len(voters))
 
 
 def _include_own_corrections(state: RequestState, vote: Vote) -> Vote:

@@ -14,11 +14,13 @@ from airflow_handoff.hitl.fields import display, resolve_field_type
 from airflow_handoff.hitl.presentation import result
 from airflow_handoff.hitl.presentation.checklist import NameFormatter
 from airflow_handoff.hitl.presentation.description import Description
+from airflow_handoff.hitl.presentation.rounds import describe_objection
 from airflow_handoff.hitl.presentation.text import escape_markdown, truncate_at_word
 from airflow_handoff.hitl.question import APPROVED_OUTCOMES, Respondent, drop_comment
-from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.state import InvalidAnswer, RequestState
 from airflow_handoff.hitl.tables import authors
-from airflow_handoff.hitl.votes import describe_cast_votes, explain_unneeded_approval, list_current_votes
+from airflow_handoff.hitl.vote_rounds import find_starting_vote, list_current_votes
+from airflow_handoff.hitl.votes import describe_cast_votes, explain_unneeded_approval
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -174,14 +176,14 @@ def describe_event(
     if not is_asked_again and (escalation := _describe_escalation(state, user)):
         mark, sentence = escalation
         return mark, (sentence, *progress_lines)
-    invalid = state.refused[-1] if state.refused else None
+    invalid = _find_last_invalid_answer(state)
     if invalid and user and invalid.respondent and invalid.respondent.is_same_as(user):
         if result.is_hidden_from_messages(state):  # A validator's message may quote the result.
             return "Still open", ("Your answer was not accepted: open the request to see why.",)
         return "Still open", (f"Your answer was not accepted: {' '.join(invalid.reasons)}",)
     changes = _describe_corrections(state, is_shared=user is None)
     if changes or state.round > 1:
-        lines = [*_truncate_changes(changes), *_quote_change_request(state)]
+        lines = [*_announce_round(state), *_truncate_changes(changes)]
         if has_lost_approval:
             lines.append("Your approval no longer counts, because it was given before this change.")
         return "Changed", (
@@ -271,15 +273,25 @@ def _describe_closing(state: RequestState, event: Mapping[str, Any]) -> Announce
     return None
 
 
-def _quote_change_request(state: RequestState) -> tuple[str, ...]:
-    """Quote the comment of the rejection that started this round."""
-    if state.round <= 1 or not state.earlier:
-        return ()
-    rejection = state.earlier[-1]
-    if not rejection.comment:
+def _announce_round(state: RequestState) -> tuple[str, ...]:
+    """Name the round, and quote the rejection that started it."""
+    rejection = find_starting_vote(state)
+    if rejection is None:
         return ()
     name = rejection.respondent.name if rejection.respondent else "A reviewer"
-    return (f"{name} asked for changes: {rejection.comment}",)
+    ending = f": {rejection.comment}" if rejection.comment else "."
+    return (f"This is round {state.round}.", f"{name} {describe_objection(rejection)}{ending}")
+
+
+def _find_last_invalid_answer(state: RequestState) -> InvalidAnswer | None:
+    """Return the last answer that the task did not accept, unless a new round has started since."""
+    if not state.refused:
+        return None
+    invalid = state.refused[-1]
+    rejection = find_starting_vote(state)
+    if rejection and rejection.responded_at and invalid.at and invalid.at < rejection.responded_at:
+        return None
+    return invalid
 
 
 def build_forwarding_warning(signed: bool) -> list[str]:

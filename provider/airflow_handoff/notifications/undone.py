@@ -11,7 +11,7 @@ from airflow_handoff.hitl.presentation.text import reveal_invisible, truncate_at
 from airflow_handoff.hitl.question import Respondent, Vote
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.tables import correction
-from airflow_handoff.hitl.votes import list_current_votes
+from airflow_handoff.hitl.vote_rounds import list_current_votes
 
 _MAX_NAMED = 5
 #: A row and its column, which is ``None`` for its exclusion. Without a row, it is a field of the form.

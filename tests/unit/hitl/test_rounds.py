@@ -12,14 +12,16 @@ from msgspec.structs import replace
 from airflow_handoff._request.revise_call import call_revise, takes_review
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.presentation import rounds
+from airflow_handoff.hitl.presentation.description import Circumstances, describe_request
 from airflow_handoff.hitl.presentation.result import ENGLISH
 from airflow_handoff.hitl.question import FINAL_KEY, Answer, FormField, Question, Respondent
 from airflow_handoff.hitl.rounds import list_comments
-from airflow_handoff.hitl.state import RequestState, Revisions, ShownResult
+from airflow_handoff.hitl.state import InvalidAnswer, RequestState, Revisions, ShownResult
 from airflow_handoff.hitl.transitions import record_previous_draft
 from airflow_handoff.hitl.validation import Refused
 from airflow_handoff.hitl.verdict import Counted, Rejected, Revised, apply_decision, evaluate_event
-from airflow_handoff.server.pages.request.rounds import compare_with_previous_round
+from airflow_handoff.notifications.content import describe_event
+from airflow_handoff.server.pages.request.round_changes import compare_with_previous_round
 
 NOW = datetime(2027, 1, 4, tzinfo=timezone.utc)
 ANNOUNCED = Revisions(takes_review=True)
@@ -27,6 +29,7 @@ ACTIONS = {
     "changes": ("Reject", {}),
     "edits": ("Reject", {"text": "edited"}),
     "rejects": ("Reject", {FINAL_KEY: True}),
+    "approves": ("Approve", {}),
     "corrects": ("Approve", {"text": "corrected"}),
     "approves-finally": ("Approve", {FINAL_KEY: True}),
     "sends-text": ("Reject", {FINAL_KEY: "false"}),
@@ -153,5 +156,63 @@ def test_a_draft_is_compared_with_the_previous_round(old, new, texts, fields):
     changes = compare_with_previous_round(compared, ENGLISH)
     assert [comment.text for comment in changes.comments] == ["bob changes"]
     assert (changes.texts, [(field.before, field.after) for field in changes.fields]) == (texts, fields)
-    assert bool(changes.note) == (old == new)
+    assert changes.note == "Not compared: the subject and the form."
     assert compared.has_digest(state.digest)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "is_masked"),
+    [
+        ("***Sorry!*** We pay 20.", "***Sorry!*** We pay 30.", False),
+        ("Log in with ***", "Log in", False),
+        ("***Sorry!*** Use ***", "Use ***", True),
+        ({"urls": ["a://b:***@c/***"]}, {"urls": ["a://b:***@c/***"]}, True),
+    ],
+)
+def test_masks_are_mentioned_only_if_they_can_hide_a_change(old, new, is_masked):
+    """Bold italics are no mask."""
+    state = play("ada changes")[0].model_copy(update={"result": ShownResult(value=json.dumps(new))})
+    changes = compare_with_previous_round(record_previous_draft(state, "", json.dumps(old)), ENGLISH)
+    assert ("Masked values" in changes.note) == is_masked
+
+
+def test_a_removed_result_is_named():
+    """``revise`` has returned ``Question(result=None)``."""
+    state = record_previous_draft(play("ada changes")[0], "", '"20 EUR"')
+    assert "The result was removed" in compare_with_previous_round(state, ENGLISH).note
+
+
+@pytest.mark.parametrize(
+    ("users", "steps", "fact"),
+    [
+        ("ada bob", "ada corrects", "the review, because only one vote is left"),
+        ("ada bob", "ada changes", "new draft (2 rounds left) once 2 reviewers"),
+        ("ada bob cleo", "ada corrects", "new draft (2 rounds left) once 2 reviewers"),
+    ],
+)
+def test_every_channel_promises_a_draft_on_the_same_condition(users, steps, fact):
+    """Airflow's tab, messages and the inbox have one button for a rejection, and the page has two."""
+    state, _ = play(steps, first=tuple(map(Respondent.from_value, users.split())), required_rejections=2)
+    assert fact in rounds.describe_plain_rejection(state)
+    assert fact in rounds.describe_actions(state, has_voted=False)
+
+
+def list_news(state, user):
+    """Return the sentences with which a message asks a user."""
+    description = describe_request(state.question, state, Circumstances(), NOW)
+    return describe_event(state, description, {"event": "asked"}, Respondent.from_value(user), str)[1]
+
+
+def test_a_message_quotes_only_the_vote_that_started_the_round():
+    """The approval that a correction has discarded is no objection."""
+    news = list_news(play("cleo changes, ada approves, bob corrects")[0], "ada")
+    assert [line for line in news if "asked for" in line] == ["cleo asked for changes: cleo changes"]
+
+
+def test_an_invalid_answer_does_not_replace_the_announcement_of_a_later_round():
+    """Its user was told about it at the time."""
+    invalid = InvalidAnswer(
+        reasons=("too much",), respondent=Respondent.from_value("ada"), at=NOW.replace(day=3)
+    )
+    state = play("bob changes")[0].model_copy(update={"refused": (invalid,)})
+    assert "This is round 2." in list_news(state, "ada")

@@ -38,7 +38,8 @@ from airflow_handoff.hitl.presentation.status import Ending, Reply, Status, desc
 from airflow_handoff.hitl.presentation.table_sums import TableSum, parse_sums
 from airflow_handoff.hitl.question import REJECT, Question, Respondent
 from airflow_handoff.hitl.state import RequestState, ShownTable
-from airflow_handoff.hitl.votes import list_current_votes, map_awaited_users
+from airflow_handoff.hitl.vote_rounds import list_current_votes
+from airflow_handoff.hitl.votes import map_awaited_users
 
 #: The longest body that a list displays, as visible text and as Markdown source.
 MAX_BODY_CHARS = 240
@@ -99,10 +100,8 @@ class Description:
     def list_user_names(self) -> set[str]:
         """Return the names that its texts can mention, so that a channel can look them up together."""
         users = list(self.turned_away)
-        for line in self.checklist.lines if self.checklist else ():
-            awaited = (*line.awaited, *line.substitutes)
-            users += [user for entry in awaited for user in (entry.assignee, *entry.delegates)]
-            users += [vote.stands_in_for for vote in line.approvals if vote.stands_in_for]
+        if self.checklist is not None:
+            users += _list_checklist_users(self.checklist)
         names = {user.name for user in users}
         names.update(name for reply in self.replies for name in (reply.name, reply.on_behalf_of) if name)
         names.update(correction.user_name for correction in self._corrections)
@@ -206,6 +205,15 @@ class Description:
             return "has a result that is too large to show"
         body = render_full_body(state) if state else self.question.body
         return "has a long description" if body and _is_too_long_for_list(body) else ""
+
+
+def _list_checklist_users(checklist: Checklist) -> list[Respondent]:
+    users = []
+    for line in checklist.lines:
+        awaited = (*line.awaited, *line.substitutes)
+        users += [user for entry in awaited for user in (entry.assignee, *entry.delegates)]
+        users += [vote.stands_in_for for vote in line.approvals if vote.stands_in_for]
+    return users
 
 
 def _is_too_long_for_list(body: str) -> bool:

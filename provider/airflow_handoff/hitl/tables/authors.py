@@ -17,7 +17,8 @@ from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.tables import correction
 from airflow_handoff.hitl.tables.correction import Correction, Redact
 from airflow_handoff.hitl.tables.review import Patch, Review
-from airflow_handoff.hitl.votes import list_current_votes, name_voter
+from airflow_handoff.hitl.vote_rounds import list_current_votes
+from airflow_handoff.hitl.votes import name_voter
 
 #: Returns how some form values differ from the requested ones.
 Compare = Callable[[Mapping[str, Any]], Iterable[Correction]]

@@ -30,7 +30,7 @@ from airflow_handoff.server.services.audit.requests import (
 from airflow_handoff.server.services.final_corrections import (
     list_final_corrections,
     parse_recorded_result,
-    read_final_bodies,
+    render_final_body,
 )
 from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
@@ -55,7 +55,6 @@ def read_descriptions(requests: Sequence[StoredRequest]) -> list[Description]:
     requests = [request.copy_with_vote_counted() for request in requests]
     closed_requests = [request for request in requests if not request.is_open]
     outcomes = read_outcomes(closed_requests) if closed_requests else {}
-    final_bodies = read_final_bodies(closed_requests, outcomes)
     entries_by_task = _read_entries(requests)
     tasks_with_past = read_task_requests(select_tasks_with_past(requests))
     now = datetime.now(timezone.utc)
@@ -70,9 +69,7 @@ def read_descriptions(requests: Sequence[StoredRequest]) -> list[Description]:
             if record.ti_id in tasks_with_past:
                 circumstances = circumstances._replace(earlier=read_earlier_attempts(request, recorded))
         else:
-            circumstances = _read_closed_circumstances(
-                request, outcomes.get(record.ti_id), recorded.current, final_bodies.get(record.ti_id)
-            )
+            circumstances = _read_closed_circumstances(request, outcomes.get(record.ti_id), recorded.current)
         question = request.question if record.row else Question(subject=record.task_id, options=())
         descriptions.append(describe_request(question, request.state, circumstances, now))
     return descriptions
@@ -101,7 +98,7 @@ def _read_open_circumstances(
 
 
 def _read_closed_circumstances(
-    request: StoredRequest, outcome: Outcome | None, recorded: RecordedRequest, final_body: str | None
+    request: StoredRequest, outcome: Outcome | None, recorded: RecordedRequest
 ) -> Circumstances:
     ending = _read_ending(request, outcome, recorded)
     recorded_time = None
@@ -113,6 +110,7 @@ def _read_closed_circumstances(
     asked_at = _read_creation_time(request, recorded, ending.replies, recorded_time)
     if ending.options != (APPROVE,):
         return Circumstances(asked_at, ending, final_table)
+    final_body = render_final_body(request, outcome)
     corrections = list_final_corrections(request, outcome)
     return Circumstances(asked_at, ending, final_table, final_body, final_corrections=corrections)
 

@@ -24,6 +24,8 @@ from airflow_handoff.server.pages.html import build_page_url, get_base_path, ren
 from airflow_handoff.server.pages.inbox.previews import describe_table
 from airflow_handoff.server.pages.localization import read_browser_formats
 from airflow_handoff.server.pages.request.timeline import (
+    ASKED_AGAIN,
+    NOT_COUNTED,
     TimelineEntry,
     convert_log_entry,
     describe_logged_action,
@@ -33,6 +35,7 @@ from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.audit import corrected_cells, effects, history, reading, snapshots
 from airflow_handoff.server.services.audit.history import ClosedRequest
 from airflow_handoff.server.services.audit.requests import RecordedRequest
+from airflow_handoff.server.services.audit.round_entries import find_revised_rejections
 from airflow_handoff.server.services.audit.snapshots import from_stored_file
 from airflow_handoff.server.services.descriptions import read_description, read_final_table
 from airflow_handoff.server.services.lists.runs import read_outcomes
@@ -172,11 +175,12 @@ def _iter_notes(recorded: RecordedRequest, status: Status, names: DisplayNames) 
     is_decided = status.kind != "closed" and not is_timed_out
     options = {tuple(entry.details.chosen_options or ()) for entry in answers}
     if answers and (uncounted_ids or len(options) > 1 or not is_decided):
+        revised_ids = find_revised_rejections(recorded.entries)
         descriptions = []
         for entry in answers:
             description = f"{names[entry.owner or '']} {convert_log_entry(entry).describe_action(names)}"
-            if entry.id in uncounted_ids:
-                description += " (not counted)"
+            if entry.id in uncounted_ids and entry.id not in revised_ids:
+                description += f" ({NOT_COUNTED})"
             descriptions.append(description)
         yield "Answers: " + ", ".join(descriptions)
     for log_entry in recorded.filter_entries(entries.Reassigned):
@@ -220,6 +224,7 @@ def _iter_timeline_entries(
     recorded: RecordedRequest, subject: str, restricted_user: str | None, formats: Formats
 ) -> Iterator[TimelineEntry]:
     uncounted_ids = _find_uncounted_answers(recorded)
+    revised_ids = find_revised_rejections(recorded.entries)
     answers = {log_entry.id: log_entry for log_entry in recorded.filter_entries(entries.Answer)}
     for log_entry in filter(describe_logged_action, recorded.entries):
         entry = convert_log_entry(log_entry)
@@ -238,7 +243,7 @@ def _iter_timeline_entries(
             notes.append(f"in answer to: {details.question.subject}")
         is_void = log_entry.id in uncounted_ids
         if is_void:
-            notes.append("not counted")
+            notes.append(ASKED_AGAIN if log_entry.id in revised_ids else NOT_COUNTED)
         yield replace(entry, notes=notes, is_void=is_void)
 
 

@@ -32,6 +32,7 @@ from airflow_handoff.server.models import TimelineEvent
 from airflow_handoff.server.pages.table.index import load_table
 from airflow_handoff.server.pages.task_facts import read_requester_name
 from airflow_handoff.server.services.audit import corrected_cells, effects, reading, snapshots
+from airflow_handoff.server.services.audit.round_entries import find_revised_rejections
 from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.tasks.past_events import find_unanswered_tickets
@@ -48,6 +49,9 @@ _MAX_LISTED_CHANGES = 10
 _TIMES = TypeAdapter(list[AwareDatetime])
 #: Describes the old and new value of each form field.
 ChangeDescriber = Callable[[Mapping[str, Any]], Sequence[display.Change]]
+#: The notes of a vote that is not part of the outcome.
+NOT_COUNTED = "not counted"
+ASKED_AGAIN = "asked again after a change"
 _WITHHELD_MESSAGE = (
     "Other users' comments and changes in earlier attempts require permission to read audit logs."
 )
@@ -162,7 +166,13 @@ def build_answer_timeline(
     # Entries of a deleted run with the same ID are not part of this request.
     since = attempts.read_run_creation_time(record.dag_id, record.run_id)
     all_entries = reading.read_entries(
-        request.task_key, Event.REASSIGNED, Event.TICKET, *effects.EVENTS, since=since, limit=5_000
+        request.task_key,
+        Event.REASSIGNED,
+        Event.TICKET,
+        Event.REQUESTED,
+        *effects.EVENTS,
+        since=since,
+        limit=5_000,
     )
     log_entries = [log_entry for log_entry in all_entries if log_entry.event != Event.TICKET]
     outcome: Outcome = {}
@@ -283,6 +293,7 @@ class _AnswerAnnotator:
         record = request.record
         self._request = request
         self._effects = effects.compute_closed_effects(log_entries)
+        self._revised_ids = find_revised_rejections(log_entries)
         self.current_attempt_ids = {record.ti_id}
         if record.try_number > 1:
             self.current_attempt_ids = {attempt.id for attempt in attempts.read_attempts(record).current}
@@ -313,14 +324,15 @@ class _AnswerAnnotator:
         """
         notes = list(match.notes) if match else []
         if self.is_void(log_entry, match) and not notes:
-            notes.append("not counted")
+            notes.append(ASKED_AGAIN if log_entry.id in self._revised_ids else NOT_COUNTED)
         attempt = self._request.record.try_number
         if not log_entry.try_number or log_entry.try_number >= attempt:
             return notes
         if notes:
             return [*notes, f"attempt {log_entry.try_number}"]
         notes.append(f"attempt {log_entry.try_number}")
-        if match or (log_entry.id in self._effects and log_entry.details.ti_id in self.current_attempt_ids):
+        has_outcome = log_entry.id in self._effects and log_entry.details.ti_id in self.current_attempt_ids
+        if match or (has_outcome and self._has_asked):
             notes.append(f"counted in attempt {attempt}")
         elif self._has_asked:
             notes.append(f"asked again in attempt {attempt}")
@@ -330,7 +342,7 @@ class _AnswerAnnotator:
 def describe_logged_action(log_entry: AnyLogEntry) -> str:
     """Describe what the user of an audit log entry did."""
     match log_entry.details:
-        case kinds.Answer(final=False):
+        case kinds.Answer(requests_changes=True):
             return REQUESTED_CHANGES
         case kinds.Answer(chosen_options=options):
             return describe_choice(options or ())
@@ -446,7 +458,7 @@ def _convert_stored_votes(outcome: Outcome, describe_changes: ChangeDescriber) -
     rejecting_users = [vote.respondent for vote in votes if not vote.approved]
     for vote in map(Vote.model_validate, outcome.get("earlier") or ()):
         is_replaced = vote.approved and vote.changed and vote.respondent in rejecting_users
-        note = "not counted" if is_replaced else "asked again after a change"
+        note = NOT_COUNTED if is_replaced else ASKED_AGAIN
         yield replace(_convert_vote(vote, describe_changes), notes=[note], is_void=True)
     for vote in votes:
         yield _convert_vote(vote, describe_changes)

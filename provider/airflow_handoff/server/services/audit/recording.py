@@ -20,6 +20,7 @@ from airflow_handoff.hitl import replay
 from airflow_handoff.hitl.approvers import Eligible, evaluate_eligibility
 from airflow_handoff.hitl.delivery.slack import is_thread_id
 from airflow_handoff.hitl.files import File
+from airflow_handoff.hitl.presentation.result import get_correction_field_names
 from airflow_handoff.hitl.question import (
     COMMENT,
     FINAL_KEY,
@@ -60,13 +61,6 @@ def build_answer_details(
     state = request.state
     user = submission.identify_respondent(request)
     values = {} if submission.receipt else submission.params_input
-    # Validation normalizes the values, for example to the decimal places of the current one.
-    normalized_values = values
-    if values and isinstance(decision, Accepted | Counted):
-        normalized_values = decision.answer.params_input
-    has_comment_field = state is not None and COMMENT in state.question.form
-    form_values = dict(values) if has_comment_field else drop_comment(values)
-    form_values.pop(FINAL_KEY, None)
     details = entries.Answer(
         channel=submission.channel,
         digest=request.digest,
@@ -78,7 +72,7 @@ def build_answer_details(
         expects_outcome=state is not None,
     )
     mask_values = request.build_masker()
-    submitted_values.record_values(details, form_values, mask_values)
+    submitted_values.record_values(details, _select_form_values(state, values), mask_values)
     if submission.receipt:
         details = details.model_copy(
             update={name: getattr(submission.receipt, name) for name in submission.receipt.model_fields_set}
@@ -92,17 +86,55 @@ def build_answer_details(
     if isinstance(decision, Counted):
         _add_vote_details(details, state, decision.vote)
         details.changed = _mask_changed_fields(decision, mask_values)
-    if state is not None and state.callback is None and isinstance(decision, Accepted | Counted):
-        details.recovery = _build_recovery_record(request)
-        details.recovery.is_correction = bool(find_changed_values(state, decision.answer))
-        details.recovery.rejects = isinstance(decision, Rejected)
-    is_rejection = tuple(submission.chosen_options) == (REJECT,)
-    if settings.get_boolean("audit_snapshots") and not is_rejection and not (state and state.callback):
-        corrected_cells.record_changes(details, request, normalized_values)
-    _add_context(
-        details, request.record, _build_snapshot_if_enabled(request, request.question, normalized_values)
-    )
+    if isinstance(decision, Accepted | Counted):
+        _add_recovery_record(details, request, decision)
+    snapshot = None
+    if settings.get_boolean("audit_snapshots"):
+        snapshot = _record_answered_values(details, request, values, decision)
+    _add_context(details, request.record, snapshot)
     return details
+
+
+def _select_form_values(state: RequestState | None, values: Mapping[str, Any]) -> dict[str, Any]:
+    has_comment_field = state is not None and COMMENT in state.question.form
+    form_values = dict(values) if has_comment_field else drop_comment(values)
+    form_values.pop(FINAL_KEY, None)
+    return form_values
+
+
+def _add_recovery_record(
+    details: entries.Answer, request: StoredRequest, decision: Accepted | Counted
+) -> None:
+    state = request.state
+    if state is None or state.callback is not None:
+        return
+    details.recovery = _build_recovery_record(request)
+    details.recovery.is_correction = bool(find_changed_values(state, decision.answer))
+    details.recovery.rejects = isinstance(decision, Rejected)
+
+
+def _record_answered_values(
+    details: entries.Answer, request: StoredRequest, values: Mapping[str, Any], decision: Decision | None
+) -> entries.Snapshot:
+    """Add the edits that take effect to an answer's entry, and return the snapshot of what was answered."""
+    state = request.state
+    # Validation normalizes the values, for example to the decimal places of the current one.
+    if values and isinstance(decision, Accepted | Counted):
+        values = decision.answer.params_input
+    if details.chosen_options == [REJECT]:
+        if isinstance(decision, Counted):  # Its vote has only the edits that ``revise`` gets.
+            passed_edits = {name: new for name, (_, new) in decision.vote.changed.items()}
+            corrected_cells.record_changes(details, request, passed_edits)
+        values = _drop_result_edits(state, values)
+    elif not (state and state.callback):
+        corrected_cells.record_changes(details, request, values)
+    return snapshots.build_snapshot(request, request.question, values, *_get_result_and_attachments(state))
+
+
+def _drop_result_edits(state: RequestState | None, values: Mapping[str, Any]) -> dict[str, Any]:
+    """Omit a rejection's edits of the result, because the user has rejected the result that was shown."""
+    result_fields = get_correction_field_names(state) if state else ()
+    return {name: value for name, value in values.items() if name not in result_fields}
 
 
 def _add_vote_details(details: entries.Answer, state: RequestState | None, vote: Vote) -> None:
@@ -236,6 +268,8 @@ def _build_outcome_snapshot(
     else:
         return None
     values = {} if details.kind == "callback" else _get_submitted_values(record, outcome)
+    if details.outcome == "rejected":
+        values = _drop_result_edits(request.state, values)
     if corrected_result:  # The task has applied the corrections.
         question = question.filled_in(values)
     return snapshots.build_snapshot(request, question, values, corrected_result or shown_result, attachments)

@@ -1,0 +1,159 @@
+"""What the pages, the messages and the export say about a round."""
+
+from __future__ import annotations
+
+import itertools
+
+import pytest
+from airflow.sdk.log import mask_secret
+from dev.payments import Payments
+from tests.model.audit_downloads import read_entries
+from tests.model.reviews import Page, Review
+from tests.model.test_texts import TWO_APPROVERS, read_airflow_tab
+from tests.tiers import mark_full
+
+from airflow_handoff.decorators import Question
+from airflow_handoff.notifications.smtp import RequestMail
+from airflow_handoff.operators.hitl import ApprovalOperator, HITLEntryOperator, HITLOperator
+
+
+def open_operator_page(run):
+    url = f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=review"
+    return Page(run, "ada", run.airflow.call("ada", "GET", url))
+
+
+def read_changes(page):
+    return page.text.partition("Changes since round")[2].partition("Timeline")[0]
+
+
+def open_record(run):
+    return run.open("admin", run.url.replace("answer", "record"))
+
+
+@pytest.mark.parametrize("snapshots", ["True", *mark_full("False")])
+def test_a_changed_form_or_subject_is_never_called_the_same(airflow, configure, snapshots):
+    def revise(context, comment):
+        return Question(subject="Pay now?", form={"refund": "200 EUR"})
+
+    configure("audit_snapshots", snapshots)
+    arguments = {"subject": "Pay?", "params": {"refund": "20 EUR"}, "revise": revise}
+    run = Payments(airflow, lambda: ApprovalOperator(task_id="review", **arguments))
+    open_operator_page(run).press("Request changes")
+    changes = read_changes(open_operator_page(run))
+    assert "the same" not in changes
+    if snapshots == "True":
+        assert "Request subject Pay? Pay now? Refund 20 EUR 200 EUR" in changes
+    else:
+        assert "Not compared: the subject and the form." in changes
+
+
+def test_a_round_with_the_same_draft_is_announced(airflow):
+    mail = RequestMail(addresses={"ada": "ada@example.org", "bob": "bob@example.org"})
+    run = Review(
+        airflow,
+        "Sorry",
+        revise=lambda context, comment: Question(result="Sorry"),
+        notifiers=mail,
+        **TWO_APPROVERS,
+    )
+    sent_count = len(airflow.emails)
+    run.send("ada", "Reject", comment="Longer")
+    emails = airflow.emails[sent_count:]
+    assert sorted(email["to"] for email in emails) == ["ada@example.org", "bob@example.org"]
+    assert "ada asked for changes: Longer" in emails[0].get_body(("plain",)).get_content()
+    assert "This draft is the same as before." in read_changes(run.open("bob"))
+
+
+def test_the_previous_body_is_masked_and_a_new_attachment_is_named(airflow):
+    secret = "made-up-in-a-previous-body"
+    run = Review(
+        airflow,
+        Question(result="Sorry", body=f"Log in with {secret}"),
+        revise=lambda context, comment: Question(result="Sorry", body="Log in", attachments={"a.txt": "A"}),
+        pre_execute=lambda context: mask_secret(secret),
+    )
+    run.send("ada", "Reject")
+    page = run.open("bob")
+    assert secret not in page.response.text
+    assert "with ***" in read_changes(page)
+    assert "added, changed or removed: a.txt." in read_changes(page)
+
+
+def test_a_final_rejection_survives_a_retry(airflow):
+    run = Review(
+        airflow, "Sorry", revise=lambda context, comment: Question(result="New"), retries=1, retry_delay=0
+    )
+    airflow.call("ada", "POST", f"{run.api}/approve/review", json={"approved": False, "final": True})
+    assert airflow.advance(run.dag_id, kill_after=1)
+    assert airflow.task_instance(run.dag_id, "review").state == "success"
+    assert (run.xcom("handoff")["outcome"], run.paid) == ("rejected", [])
+
+
+def test_an_approval_that_a_retry_has_dropped_is_not_shown_as_counted(airflow, monkeypatch):
+    numbers = itertools.count(1)
+
+    def fail(self, context, result=None):
+        raise ConnectionError
+
+    monkeypatch.setattr(HITLOperator, "post_execute", fail)
+    run = Review(airflow, lambda: f"Draft {next(numbers)}", retries=1, retry_delay=0, **TWO_APPROVERS)
+    run.approve("ada")
+    run.approve("bob")
+    text = run.open("ada").text
+    assert "Draft 2" in text
+    assert [entry["counted"] for entry in read_entries(run)] == [False, False]
+    assert (text.count("not counted"), "counted in attempt" in text) == (2, False)
+
+
+def test_a_rejection_is_recorded_with_the_result_that_was_rejected(airflow):
+    question = Question(result={"amount": 500}, form={"reason": ""})
+    run = Review(
+        airflow,
+        question,
+        edit=True,
+        max_rounds=2,
+        revise=lambda context, comment, review: Question(result={"amount": 450}),
+    )
+    run.send("ada", "Reject", amount=300, reason="High")
+    run.send("bob", "Reject", amount=200, reason="Late")
+    first, last = read_entries(run)
+    assert (first["values"], last["values"]) == (
+        {"amount": 500, "reason": "High"},
+        {"amount": 450, "reason": "Late"},
+    )
+    assert (500, 300) in [(change["before"], change["after"]) for change in first["changes"]]
+    assert last["changes"] == []
+    for page in (run.open("ada"), open_record(run)):
+        assert "Amount 450" in page.text
+        assert "500 → 300" in page.text
+        assert "not counted" not in page.text
+
+
+def test_airflows_tab_keeps_the_body_without_snapshots(airflow, configure):
+    configure("audit_snapshots", "False")
+    run = Review(airflow, {"amount": 512.5}, edit=True, body="Check the receipt.")
+    run.approve("ada", amount=312.5)
+    tab = read_airflow_tab(run)
+    assert ("Check the receipt." in tab, "312.5" in tab, "512.5" in tab) == (True, True, False)
+
+
+def test_a_long_lone_text_takes_line_breaks(airflow):
+    text = "We are sorry about the parcel that arrived damaged and will refund all of it within three days"
+    control = Review(airflow, text, edit=True).open("ada").control("field-0")
+    assert control["tag"] == "textarea"
+    assert control.keys().isdisjoint(("data-single-line", "spellcheck"))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("text", "submits"), [("Sorry. We will refund it.", False), ("Kim Holm", True)])
+def test_enter_does_not_submit_prose(airflow, text, submits):
+    run = Payments(airflow, lambda: HITLEntryOperator(task_id="review", subject="Reply?", params={"a": text}))
+    assert ("data-enter-submits" in open_operator_page(run).response.text) == submits
+
+
+def test_a_readers_download_has_no_secret_that_was_typed_into_a_cell(airflow):
+    run = Review(airflow, [{"id": "A", "token": "proposed-1"}], row_key="id", edit=["token"], **TWO_APPROVERS)
+    run.approve("ada", row_changes={"A": {"token": "typed-2"}})
+    download = run.open("rita").press("Download all rows").response
+    assert download.text.splitlines()[1].startswith("A,***")
+    assert "typed-2" not in download.text
