@@ -56,8 +56,13 @@ def mask_in_logs(text: str) -> None:
     mask_secret(text)
 
 
-def redact_on_server(value: Any, not_secret: Collection[str] = ()) -> Any:
-    """Like :func:`redact_in_task`, with the API server's masker, which is separate from the task SDK's."""
+def build_server_masker(not_secret: Collection[str] = ()) -> Masker:
+    """Return a masker that knows the API server's secrets, which are separate from the task SDK's."""
     from airflow._shared.secrets_masker import redact
 
-    return Masker(redact, not_secret).mask_value(value)
+    return Masker(redact, not_secret)
+
+
+def redact_on_server(value: Any, not_secret: Collection[str] = ()) -> Any:
+    """Like :func:`redact_in_task`, with the API server's masker."""
+    return build_server_masker(not_secret).mask_value(value)

@@ -83,6 +83,17 @@ def test_the_release_dag_takes_five_clicks_or_keys(airflow, run, busy_inbox, sit
     assert read_other_states() == other_states
 
 
+def test_an_open_page_says_that_its_request_has_closed(run, inbox, site, browser):
+    inbox.submit(".title a[href*='task_id=notes']")
+    inbox.type("#field-0", "typed")
+    place = browser.find("[value=OK]").rect
+    with site.lock:
+        run.answer("notes", "OK", user="bob")
+    browser.until("notice", lambda: browser.run(SHOW_TAB) or "This request has closed" in browser.text())
+    assert (inbox.read_value("#field-0"), browser.find("[value=OK]").rect) == ("typed", place)
+    assert inbox.has("#request-changed a[target=_blank]")
+
+
 def test_the_inbox_says_when_the_server_cannot_be_reached(inbox, site, browser):
     site.is_down = True
     browser.until("warning", lambda: browser.run(SHOW_TAB) or "cannot be reached" in browser.text())

@@ -222,6 +222,7 @@ async def submit_reassignment(request: Request, task_key: TaskKeyParam, user: Us
 async def send_answer(request: Request, task_key: TaskKeyParam, user: User, airflow: Client) -> Response:
     """Process the form: submit the answer, download a file, or show the input on another page."""
     form_data = await forms.read_form_data(request)
+    forms.keep_genuine_form(request, form_data, f"user:{user.get_id()}")
     forms.verify_csrf_token(form_data, f"user:{user.get_id()}")
     stored_request = await _load_readable_request(task_key, user)
     if "download" in form_data:
@@ -336,12 +337,12 @@ def _render_message(request: Request, status: int, text: str, **content: Any) ->
 
 def _handle_api_error(request: Request, error: Any) -> Response:
     by_link = request.url.path.endswith(("/link", "/link/file"))
-    unsent = []
+    stored_request = None
     current_url = None
-    if isinstance(error, link.OutdatedLink):
-        unsent = error.unsent_changes
-        if error.record:
-            current_url = link.find_pending_page_url(request, error.record)
+    if isinstance(error, link.OutdatedLink) and error.record:
+        stored_request = StoredRequest.from_record_ignoring_errors(error.record)
+        current_url = link.find_pending_page_url(request, error.record)
+    unsent = failures.recover_input(request, stored_request)
     if request.method == "POST" and request.url.path.endswith("/answer"):
         current_url = f"{get_base_path(request)}/answer?{request.url.query}"
     response = _render_message(
@@ -383,7 +384,7 @@ async def _handle_invalid_url(request: Request, _error: Exception) -> Response:
 
 async def _handle_unreadable_request(request: Request, error: Exception) -> Response:
     log.error("Could not load a request: %s", error)
-    return _render_message(request, 503, str(error))
+    return _render_message(request, 503, str(error), unsent=failures.recover_input(request))
 
 
 def build_pages_app() -> ASGIApp:

@@ -1,11 +1,23 @@
-"""The page for errors that no other handler expects."""
+"""The page for unexpected errors, and the input that every error page gives back."""
 
 from __future__ import annotations
 
 from fastapi import Request, Response
 
 from airflow_handoff.exceptions import describe_import_error
+from airflow_handoff.server.pages import forms
+from airflow_handoff.server.pages.drafts.form_input import collect_unsent_input
+from airflow_handoff.server.pages.drafts.unsent_input import UnsentInput
 from airflow_handoff.server.pages.html import render_page
+from airflow_handoff.server.services.request import StoredRequest
+
+
+def recover_input(request: Request, stored_request: StoredRequest | None = None) -> UnsentInput:
+    """Return what the user has entered into the form that failed, unless the form is not their own."""
+    form_data = forms.get_genuine_form(request)
+    if form_data is None:
+        return UnsentInput()
+    return collect_unsent_input(stored_request, form_data)
 
 
 def render_unexpected_error(request: Request, error: Exception) -> Response:
@@ -19,4 +31,12 @@ def render_unexpected_error(request: Request, error: Exception) -> Response:
         "and to check the API server's log."
     )
     by_link = request.url.path.endswith("/link")
-    return render_page(request, "message.html", 500, title="Something went wrong", text=text, by_link=by_link)
+    return render_page(
+        request,
+        "message.html",
+        500,
+        title="Something went wrong",
+        text=text,
+        by_link=by_link,
+        unsent=recover_input(request),
+    )

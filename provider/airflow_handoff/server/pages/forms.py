@@ -23,6 +23,7 @@ TOKEN_LIFETIME_SECONDS = 24 * 3600
 #: A form as the browser sent it.
 FormData = QueryParams
 _SALT = "airflow_handoff.server.pages"
+_GENUINE_FORM_KEY = "airflow_handoff.genuine_form"
 _MAX_FIELDS = 20_000
 #: A button sends only one field, and a final rejection needs two.
 _FINAL_BUTTON = ("option", FINAL_KEY)
@@ -87,10 +88,11 @@ def sign_value(value: object, audience: str) -> str:
     return str(_require_serializer().dumps([_hash_audience(audience), value]))
 
 
-def read_signed_value(text: str, audience: str) -> Any:
+def read_signed_value(text: str, audience: str, *, accepts_expired: bool = False) -> Any:
     """Verify the output of :func:`sign_value`. Return ``None`` if it is invalid or has expired."""
+    max_age = None if accepts_expired else TOKEN_LIFETIME_SECONDS
     try:
-        audience_hash, value = _require_serializer().loads(text, max_age=TOKEN_LIFETIME_SECONDS)
+        audience_hash, value = _require_serializer().loads(text, max_age=max_age)
     except (itsdangerous.BadData, ValueError):
         return None
     return value if audience_hash == _hash_audience(audience) else None
@@ -98,14 +100,29 @@ def read_signed_value(text: str, audience: str) -> Any:
 
 def verify_csrf_token(form_data: FormData, audience: str) -> None:
     """Verify a form's CSRF token."""
-    try:
-        audience_hash = _require_serializer().loads(form_data.get("mark", ""), max_age=TOKEN_LIFETIME_SECONDS)
-    except itsdangerous.SignatureExpired:
-        raise ApiError(403, "This page has expired. Reload it and try again.") from None
-    except itsdangerous.BadData:
-        audience_hash = None
-    if audience_hash != _hash_audience(audience):
+    if not _has_csrf_token(form_data, audience, max_age=None):
         raise ApiError(403, "This form is not valid for your session. Reload the page and try again.")
+    if not _has_csrf_token(form_data, audience, max_age=TOKEN_LIFETIME_SECONDS):
+        raise ApiError(403, "This page has expired. Open it again, and repeat your last step.")
+
+
+def keep_genuine_form(request: Request, form_data: FormData, audience: str) -> None:
+    """Keep a form for an error page, if its CSRF token is genuine. The token may have expired."""
+    if "mark" in form_data and _has_csrf_token(form_data, audience, max_age=None):
+        request.scope[_GENUINE_FORM_KEY] = form_data
+
+
+def get_genuine_form(request: Request) -> FormData | None:
+    """Return the form of :func:`keep_genuine_form`, if there is one."""
+    return request.scope.get(_GENUINE_FORM_KEY)
+
+
+def _has_csrf_token(form_data: FormData, audience: str, *, max_age: int | None) -> bool:
+    try:
+        audience_hash: object = _require_serializer().loads(form_data.get("mark", ""), max_age=max_age)
+    except itsdangerous.BadData:
+        return False
+    return audience_hash == _hash_audience(audience)
 
 
 def _hash_audience(audience: str) -> str:

@@ -63,14 +63,16 @@ def _enforce_rate_limit(limiter: RateLimiter, caller: str) -> None:
         raise ApiError(429, "Too many attempts. Try again shortly.", retry_after=math.ceil(wait_seconds))
 
 
+def _hash_token(token: str) -> str:
+    return hashlib.sha256(token.encode()).hexdigest()
+
+
 class OutdatedLink(ApiError):
     """Raised for an authentic link whose request is no longer pending."""
 
     def __init__(self, detail: str, record: records.RequestRecord | None) -> None:
         super().__init__(410, detail)
         self.record = record
-        #: The changes that the user had made on the link's page.
-        self.unsent_changes: list[str] = []
 
 
 def find_pending_page_url(request: Request, record: records.RequestRecord) -> str | None:
@@ -96,7 +98,7 @@ class VerifiedLink:
     @property
     def digest(self) -> str:
         """A hash that identifies the token without revealing it."""
-        return hashlib.sha256(self.token.encode()).hexdigest()
+        return _hash_token(self.token)
 
     def get_allowed_options(self, request: StoredRequest) -> tuple[str, ...] | None:
         """Return the options that the link is limited to. An Approve link also allows Reject."""
@@ -215,13 +217,11 @@ def _explain_outdated_link(link: VerifiedLink, request: StoredRequest) -> str:
     return _explain_change(request.copy_with_vote_counted().state) or _GONE_MESSAGE
 
 
-def _load_request_keeping_input(link: VerifiedLink, form_data: forms.FormData) -> StoredRequest:
-    """Like :func:`_load_request`, but list the user's changes if the link has ended."""
+def _load_request_for_form(link: VerifiedLink, form_data: forms.FormData) -> StoredRequest:
+    """Like :func:`_load_request`, but say that an answer was not saved if the link has ended."""
     try:
         return _load_request(link)
     except OutdatedLink as error:
-        request = StoredRequest.from_record_ignoring_errors(error.record) if error.record else None
-        error.unsent_changes = form_input.describe_unsent_changes(request, form_data)
         if "option" in form_data:
             error.detail = f"Your answer was not saved. {error.detail}"
         raise
@@ -343,12 +343,13 @@ async def answer_link(request: Request) -> Response:
     form_data = await forms.read_form_data(request)
     is_answer = {"add", "go", "download"}.isdisjoint(form_data)
     token = form_data.get("token", "")
+    forms.keep_genuine_form(request, form_data, f"link:{_hash_token(token)}")
     answer = form_data if is_answer else None
     link = await run_in_threadpool(_verify_link, request, token, is_viewing=not is_answer, answer=answer)
     forms.verify_csrf_token(form_data, f"link:{link.digest}")
     if is_answer:
         _enforce_rate_limit(_ANSWER_LIMITER, link.digest)
-    stored_request = await run_in_threadpool(_load_request_keeping_input, link, form_data)
+    stored_request = await run_in_threadpool(_load_request_for_form, link, form_data)
     if not is_answer and await run_in_threadpool(link.has_ended, stored_request):
         ended_error = ApiError(410, _ENDED_MESSAGE)
         return await run_in_threadpool(
@@ -373,7 +374,7 @@ async def answer_link(request: Request) -> Response:
             stored_request.task_key, replace(submission, expected=expected)
         )
     except ApiError as error:
-        current_request = await run_in_threadpool(_load_request_keeping_input, link, form_data)
+        current_request = await run_in_threadpool(_load_request_for_form, link, form_data)
         return await run_in_threadpool(
             _render_link_page, request, current_request, link, error.status, form_data=form_data, error=error
         )

@@ -19,9 +19,12 @@ from airflow_handoff.hitl.tables.review import Patch, Review
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.drafts.browser_storage import BrowserDraft
+from airflow_handoff.server.pages.drafts.edits import Edit
+from airflow_handoff.server.pages.drafts.passwords import has_sensitive_key, mark_passwords
 from airflow_handoff.server.pages.drafts.table_draft import Draft, DraftResult, Texts
+from airflow_handoff.server.pages.drafts.unsent_input import UnsentInput, read_field_edits, read_unsent_input
 from airflow_handoff.server.pages.localization import read_submitted_formats
-from airflow_handoff.server.pages.request.controls import Form, TableControl, quote_texts
+from airflow_handoff.server.pages.request.controls import Form, TableControl
 from airflow_handoff.server.pages.table import index, selection
 from airflow_handoff.server.services.answers.shown_question import ShownQuestion
 from airflow_handoff.server.services.answers.validation import (
@@ -49,6 +52,7 @@ class FormInput:
     :param is_current: Whether the user has seen the current question.
     :param is_kept: Whether the input in *form* belongs to it, or to an earlier version of its values.
     :param conflicts: The changes that could not be kept.
+    :param lost_texts: The whole text of those that are long, for copying.
     :param repeated_exclusions: The number of the user's exclusions that the request already has.
     """
 
@@ -61,6 +65,7 @@ class FormInput:
     is_current: bool = True
     is_kept: bool = True
     conflicts: list[str] = field(default_factory=list)
+    lost_texts: list[Edit] = field(default_factory=list)
     repeated_exclusions: int = 0
 
     @classmethod
@@ -70,7 +75,7 @@ class FormInput:
         """Return the untouched form of a request."""
         shown_table = request.state.table if request.state else None
         table = index.load_table(request.record, shown_table) if shown_table else None
-        form = Form(_get_editable_fields(request, request.question), formats)
+        form = _build_form(request, request.question, formats)
         user_input = cls(request, form, table, shows_typed_secrets)
         if table and shows_typed_secrets:
             user_input.table = index.reveal_corrections(table, user_input.current_patch)
@@ -102,17 +107,9 @@ class FormInput:
         if browser_draft.ti_id == request.record.ti_id:
             displayed_question = _find_displayed_question(request, origin)
         if displayed_question is None:
-            outdated_draft = Draft.from_browser_draft(
-                browser_draft, review=None, displayed_patch=Patch(), formats=formats
-            )
-            user_input.conflicts += outdated_draft.describe_changes()
-            user_input.conflicts += [
-                f"You entered {quote_texts(texts)}" for texts in browser_draft.fields.values()
-            ]
+            user_input._report_outdated_draft(browser_draft)
             return user_input
-        inputs = _group_by_name(
-            Form(_get_editable_fields(request, displayed_question), formats).to_form_fields()
-        )
+        inputs = _group_by_name(_build_form(request, displayed_question, formats).to_form_fields())
         inputs |= {name: texts for name, texts in browser_draft.fields.items() if name.startswith("field-")}
         pairs = [(name, text) for name, texts in inputs.items() for text in texts]
         draft = Draft()
@@ -142,16 +139,57 @@ class FormInput:
             request.record.ti_id,
             request.digest,
         )
-        if displayed_question is not None:
-            form = Form(_get_editable_fields(request, displayed_question), formats, form_data)
+        if displayed_question is None:
+            edits = read_field_edits(form_data, displayed_form=None)
+            self._report_lost_edits(edits)
+        else:
+            form = _build_form(request, displayed_question, formats, form_data)
             if form_data.get("digest") == request.digest:
                 self.form = form
             else:
-                self.conflicts += self.form.copy_edits(form)
+                self._copy_field_edits(form)
         if self.review is not None and not (self.is_current and is_trusted):
             earlier_patch = self._read_patch(displayed_question) if displayed_question else Patch()
             self.repeated_exclusions = draft.drop_repeated_exclusions(self.current_patch)
+            cell_edits = draft.list_edits()
             self.conflicts += draft.drop_conflicts(self.review, earlier_patch, self.current_patch, formats)
+            kept_edits = set(draft.list_edits())
+            self.lost_texts += [edit for edit in cell_edits if edit.is_long and edit not in kept_edits]
+        elif not self.is_current:  # The request no longer has a table.
+            self._report_lost_edits(draft.list_edits())
+
+    def _copy_field_edits(self, displayed_form: Form) -> None:
+        """Copy the edits of the values that no one has corrected since, and report the others."""
+        self.conflicts += self.form.copy_edits(displayed_form)
+        mark_passwords(self.form, self.request)  # The form may have new rows.
+        kept_texts = {text for _, text in self.form.to_form_fields()}
+        edits = read_field_edits(self.form_data, displayed_form)
+        self.lost_texts += [edit for edit in edits if edit.is_long and edit.text not in kept_texts]
+
+    def _report_lost_edits(self, edits: Iterable[Edit]) -> None:
+        for edit in edits:
+            if edit.is_long:
+                self.lost_texts.append(edit)
+            else:
+                self.conflicts.append(edit.describe_briefly())
+
+    def _report_outdated_draft(self, browser_draft: BrowserDraft) -> None:
+        """Report the changes that a browser has kept for another question. It does not store their labels."""
+        draft = Draft.from_browser_draft(browser_draft, self.review, Patch(), self.form.formats)
+        self._report_lost_edits(draft.list_edits())
+        self.conflicts += draft.describe_exclusions()
+        controls = {control.id: control for control in self.form.walk()}
+        has_secrets = any(control.is_secret for control in controls.values())
+        for name, texts in browser_draft.fields.items():
+            may_be_secret = controls[name].is_secret if name in controls else has_secrets
+            if not may_be_secret and not has_sensitive_key(texts):
+                self._report_lost_edits([Edit.from_texts("You entered", texts)])
+
+    def collect_lost_input(self, *, can_answer: bool) -> UnsentInput:
+        """Return the input that the page cannot show in its form. A disabled form cannot be copied from."""
+        if can_answer:
+            return UnsentInput(texts=self.lost_texts)
+        return collect_unsent_input(self.request, self.form_data)
 
     def to_browser_draft(self, owner: str) -> BrowserDraft | None:
         """Return the changes for the browser to keep. Only a request with rows has any."""
@@ -266,6 +304,14 @@ def _group_by_name(inputs: Iterable[tuple[str, str]]) -> dict[str, list[str]]:
     return texts_by_name
 
 
+def _build_form(
+    request: StoredRequest, question: Question, formats: Formats, form_data: forms.FormData | None = None
+) -> Form:
+    form = Form(_get_editable_fields(request, question), formats, form_data)
+    mark_passwords(form, request)
+    return form
+
+
 def _get_editable_fields(request: StoredRequest, question: Question) -> Mapping[str, FormField]:
     """Return the fields that have controls. The others keep their defaults, or are the table's patch."""
     state = request.state
@@ -327,15 +373,12 @@ def read_comment_and_flag(form_data: forms.FormData) -> dict[str, Any]:
     return values
 
 
-def describe_unsent_changes(request: StoredRequest | None, form_data: forms.FormData) -> list[str]:
-    """List a user's changes without revealing the current question."""
-    lines: list[str] = []
-    if request and request.state:
-        displayed_question = _find_displayed_question(request, form_data)
-        if displayed_question:
-            fields = _get_editable_fields(request, displayed_question)
-            lines += Form(fields, read_submitted_formats(form_data), form_data).describe_edits()
-    lines += Draft.from_form_data(form_data).describe_changes()
-    if comment := form_data.get("comment", "").strip():
-        lines.append(f"Comment: {comment}")
-    return lines
+def collect_unsent_input(request: StoredRequest | None, form_data: forms.FormData) -> UnsentInput:
+    """Return all of a user's input, for a page without a form."""
+    if request is None or request.state is None:
+        return read_unsent_input(form_data)
+    displayed_question = _find_displayed_question(request, form_data)
+    if displayed_question is None:
+        return read_unsent_input(form_data)
+    form = _build_form(request, displayed_question, read_submitted_formats(form_data), form_data)
+    return read_unsent_input(form_data, form)

@@ -17,6 +17,8 @@ from airflow_handoff.hitl.tables.review import Patch, Review
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.drafts.browser_storage import BrowserDraft
+from airflow_handoff.server.pages.drafts.edits import Edit
+from airflow_handoff.server.pages.drafts.passwords import mask_cell
 from airflow_handoff.server.pages.request import controls
 from airflow_handoff.server.pages.request.controls import Control
 from airflow_handoff.server.pages.table import values
@@ -78,11 +80,14 @@ class Draft:
     just_edited: set[tuple[str, str | None]] = field(default_factory=set)
 
     @classmethod
-    def from_form_data(cls, form_data: forms.FormData) -> Draft:
+    def from_form_data(cls, form_data: forms.FormData, *, accepts_expired: bool = False) -> Draft:
         """Read the draft in a form, and merge the form's inputs into it."""
         if "draft" not in form_data:
             return cls()
-        if (fields := forms.read_signed_value(form_data["draft"], _SIGNATURE_AUDIENCE)) is None:
+        fields = forms.read_signed_value(
+            form_data["draft"], _SIGNATURE_AUDIENCE, accepts_expired=accepts_expired
+        )
+        if fields is None:
             raise ApiError(403, "This page has expired, and its changes were not saved. Reload it.")
         page_draft = cls(**fields)
         draft = cls(page_draft.cells, page_draft.excluded, page_draft.included)
@@ -261,24 +266,28 @@ class Draft:
         self.replaced_reasons.clear()
         for key, row in list(self.cells.items()):
             for column, (displayed_texts, texts) in row.items():
+                masked_texts = mask_cell(column, displayed_texts, texts)
                 if key in current_patch.excluded and key not in earlier_patch.excluded:
                     reason = controls.quote_texts([current_patch.excluded[key]])
                     conflicts.append(
                         f"{review.format_row_label(key)} is now excluded: {reason}. "
-                        f"You entered {controls.quote_texts(texts)}, which was not kept."
+                        f"You entered {controls.quote_texts(masked_texts)}, which was not kept."
                     )
                 elif is_editable(review, key, column):
                     control = create_cell_control(
                         review, key, column, review.get_patched_row(key, current_patch).get(column), formats
                     )
                     if control.texts != displayed_texts and control.texts != texts:
-                        conflicts.append(controls.describe_conflict(control.label, texts, control.texts))
+                        current_texts = mask_cell(column, displayed_texts, control.texts)
+                        conflicts.append(
+                            controls.describe_conflict(control.label, masked_texts, current_texts)
+                        )
                     if control.texts == displayed_texts:
                         continue
                 else:
                     conflicts.append(
                         controls.describe_conflict(
-                            f"{reveal_invisible(key)}, {column}", texts, current_texts=None
+                            f"{reveal_invisible(key)}, {column}", masked_texts, current_texts=None
                         )
                     )
                 self.edit_cell(key, column, displayed_texts, displayed_texts)
@@ -310,11 +319,16 @@ class Draft:
         patch, _ = review.validate_patch(Patch(changes, excluded | self.excluded).to_form_values())
         return DraftResult(patch, errors)
 
-    def describe_changes(self) -> Iterator[str]:
-        """List the changes without the table, for a user who can no longer see it."""
-        for key, row in self.cells.items():
-            for column, (_, texts) in row.items():
-                yield f"{reveal_invisible(key)}, {column}: {controls.quote_texts(texts)}"
+    def list_edits(self) -> list[Edit]:
+        """List the edited cells without the table, for a user who can no longer see it."""
+        return [
+            Edit.from_texts(f"{reveal_invisible(key)}, {column}", mask_cell(column, displayed_texts, texts))
+            for key, row in self.cells.items()
+            for column, (displayed_texts, texts) in row.items()
+        ]
+
+    def describe_exclusions(self) -> Iterator[str]:
+        """List the rows that the user has excluded or included again."""
         for key, reason in self.excluded.items():
             if reason:
                 yield f"{reveal_invisible(key)} excluded: {reason}"

@@ -15,6 +15,7 @@ from msgspec import UNSET
 from starlette.datastructures import QueryParams
 
 from airflow_handoff._text import capitalize_first
+from airflow_handoff.compat.masking import MASK
 from airflow_handoff.hitl.fields import FieldType, Formats, InvalidInput, Path, resolve_field_type
 from airflow_handoff.hitl.fields.alignment import align_items
 from airflow_handoff.hitl.fields.base import Choice, dump_sorted_json
@@ -50,6 +51,7 @@ class Control:
     :param original: The current value, or ``UNSET``.
     :param required: Whether the value must be present in its parent.
     :param texts: The content of the control, as a browser submits it.
+    :param is_secret: Whether messages must not repeat the content. See ``drafts/passwords.py``.
     """
 
     id: str
@@ -62,6 +64,7 @@ class Control:
     texts: list[str] = field(default_factory=list)
     errors: list[str] = field(default_factory=list)
     is_comment: bool = False
+    is_secret: bool = False
 
     def __post_init__(self) -> None:
         self.texts = self._format_initial_texts()
@@ -166,6 +169,21 @@ class Control:
         return self.required and self.current is None and not can_be_empty
 
     @property
+    def is_checkbox(self) -> bool:
+        """Whether it consists of checkboxes, which browsers omit if they are not checked."""
+        return self.widget in ("boolean", "choices")
+
+    @property
+    def initial_texts(self) -> list[str]:
+        """The content before the user's changes."""
+        return self._format_initial_texts()
+
+    @property
+    def masked_texts(self) -> list[str]:
+        """The content for a message."""
+        return [MASK] if self.is_secret else self.texts
+
+    @property
     def touched(self) -> bool:
         """Whether the content differs from what was rendered."""
         return self.texts != self._format_initial_texts()
@@ -177,8 +195,7 @@ class Control:
 
     def load_form_data(self, form_data: QueryParams) -> None:
         """Load the submitted content."""
-        # Browsers omit checkboxes that are not checked.
-        if self.widget != "fixed" and (self.id in form_data or self.widget in ("boolean", "choices")):
+        if self.widget != "fixed" and (self.id in form_data or self.is_checkbox):
             self.texts = [normalize_newlines(text) for text in form_data.getlist(self.id)]
 
     def fill(self, value: Any) -> None:
@@ -210,7 +227,7 @@ class Control:
     def describe_edits(self) -> Iterator[str]:
         """Describe what the user has changed."""
         if self.touched:
-            yield f"{self.label}: {quote_texts(self.texts)}"
+            yield f"{self.label}: {quote_texts(self.masked_texts)}"
 
     def copy_edits(self, old: Control) -> Iterator[str]:
         """Copy the changes from the control of an earlier value, and describe those that conflict."""
@@ -219,7 +236,7 @@ class Control:
         elif old.touched and self.kind.are_equal(self.current, old.current):
             self.texts = old.texts
         elif old.touched and old.texts != self.texts:
-            yield describe_conflict(self.label, old.texts, self.texts)
+            yield describe_conflict(self.label, old.masked_texts, self.masked_texts)
 
     def _format_initial_texts(self) -> list[str]:
         if self.kind.control == "boolean":
@@ -591,6 +608,11 @@ class Form:
                 control.load_form_data(form_data)
             self.controls[name] = control
 
+    def walk(self) -> Iterator[Control]:
+        """Yield all controls, including nested ones."""
+        for control in self.controls.values():
+            yield from control.walk()
+
     def group_by_section(self) -> dict[str, dict[str, Control]]:
         """Return the controls by the heading of their section, starting with those that have none."""
         sections: dict[str, dict[str, Control]] = {"": {}}
@@ -615,17 +637,11 @@ class Form:
 
     def list_errors(self) -> list[tuple[str, str]]:
         """Return each error found by :meth:`parse_values`, with a link to its control."""
-        parts = (part for control in self.controls.values() for part in control.walk())
-        return [(f"{part.label}: {error}", f"#{part.id}") for part in parts for error in part.errors]
+        return [(f"{part.label}: {error}", f"#{part.id}") for part in self.walk() for error in part.errors]
 
     def to_form_fields(self) -> list[tuple[str, str]]:
         """Return the names and values that a browser would submit."""
-        return [
-            name_and_value
-            for control in self.controls.values()
-            for part in control.walk()
-            for name_and_value in part.iter_inputs()
-        ]
+        return [name_and_value for part in self.walk() for name_and_value in part.iter_inputs()]
 
     def describe_edits(self) -> list[str]:
         """Describe what the user has changed."""

@@ -30,9 +30,10 @@ from airflow_handoff.server.pages.drafts import browser_storage
 from airflow_handoff.server.pages.drafts.form_input import (
     ConfirmationRequired,
     FormInput,
-    describe_unsent_changes,
+    collect_unsent_input,
 )
 from airflow_handoff.server.pages.drafts.table_draft import Draft
+from airflow_handoff.server.pages.drafts.unsent_input import sign_inputs
 from airflow_handoff.server.pages.html import build_page_query, render_markdown
 from airflow_handoff.server.pages.request import (
     asked_again,
@@ -111,6 +112,8 @@ def build_page(
     page |= _build_error_feedback(page, user, form_data, error, keeps_input=status.kind == "pending")
     if isinstance(error, ConfirmationRequired | NotSavedYet):
         error = None
+    if form_data and status.kind != "pending":
+        page["unsent"] = collect_unsent_input(request, form_data)
     if row is None:
         return page
     files = content.read_request_files(request)
@@ -189,6 +192,8 @@ def build_outcome_page(
     status = _choose_status(request, description, names)
     page |= {"request": request, "names": names, "status": status}
     page |= _build_error_feedback(page, user, form_data, error, keeps_input=False)
+    if form_data and "retry" not in page:
+        page["unsent"] = collect_unsent_input(request, form_data)
     if status.kind != "pending":
         return page | _build_closed_content(request, status)
     comment = form_data.get("comment", "") if form_data else ""
@@ -255,7 +260,7 @@ def _build_error_notice(
     *,
     keeps_input: bool,
 ) -> dict[str, Any]:
-    """Explain an error. If the form of an answer is no longer shown, repeat what the user has entered."""
+    """Explain an error."""
     # The message has the answer's time in UTC, which the timeline shows in the user's time zone.
     answered_by = error.extra_fields.get("answered_by")
     reason = error.detail
@@ -265,8 +270,7 @@ def _build_error_notice(
         reason = "The task was cleared or retried. Answer again when it has opened a new request."
     if not form_data or keeps_input:
         return {"kind": "bad", "title": reason}
-    lines = [(line, "") for line in describe_unsent_changes(request, form_data)]
-    return {"kind": "bad", "title": "Your answer was not saved.", "text": reason, "lines": lines}
+    return {"kind": "bad", "title": "Your answer was not saved.", "text": reason}
 
 
 def _restore_refused_answer(
@@ -399,6 +403,8 @@ def _build_input_content(
         user_input = FormInput.from_request(request, formats, shows_typed_secrets=can_answer)
         section = _restore_refused_answer(request, user, user_input)
     section.setdefault("comment", user_input.form_data.get("comment", ""))
+    section["inputs"] = sign_inputs(user_input.form) if can_answer else ""
+    section["unsent"] = user_input.collect_lost_input(can_answer=can_answer)
     if not user_input.is_current:
         section["retry"] = None  # After a correction, the user must confirm again.
     elif form_data:

@@ -69,7 +69,8 @@
 
   const hasSelection = () => Boolean(document.querySelector("[name=request]:checked")) || !getSelection().isCollapsed;
   const isSubmitting = () => Boolean(document.querySelector("main[inert], [data-retry]"));
-  const mayLeave = () => !hasTyped && !hasSelection() && !isSubmitting() && !document.hidden;
+  const hasInput = () => hasTyped || Boolean(document.querySelector("#unsent"));
+  const mayLeave = () => !hasInput() && !hasSelection() && !isSubmitting() && !document.hidden;
 
   // Open the user's next request of the run that they have just answered, or link to it.
   function followRun(element) {
@@ -148,7 +149,7 @@
     const text = notice.querySelector("span");
     const link = notice.querySelector("a");
     const keepPageOpen = () => { link.target = "_blank"; };
-    if (document.querySelector("#answer[data-unsent]") || document.querySelector("#comment")?.value) keepPageOpen();
+    if (document.querySelector("#answer[data-unsent], #unsent") || document.querySelector("#comment")?.value) keepPageOpen();
     addEventListener("input", keepPageOpen, { once: true });
     poll(async () => {
       const response = await fetchUpdate(notice.dataset.url);

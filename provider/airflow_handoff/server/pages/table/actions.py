@@ -47,7 +47,7 @@ def build_restore_notice(user_input: FormInput) -> dict[str, Any]:
     lines = [(line, "") for line in user_input.conflicts]
     repeated = user_input.describe_repeated_exclusions()
     if not user_input.draft and not user_input.form.describe_edits():
-        if not lines:
+        if not lines and not user_input.lost_texts:
             return {"notice": {"kind": "warning", "title": repeated}} if repeated else {}
         title = "Your unsent changes were not restored."
         text = f"The request has changed since you made them. {repeated}"

@@ -1,0 +1,58 @@
+"""Find the inputs that hold a password, which no message may repeat."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Sequence
+
+from airflow_handoff.compat import secrets
+from airflow_handoff.compat.masking import MASK
+from airflow_handoff.server.pages.request.controls import Control, Form, GroupControl, TableControl
+from airflow_handoff.server.services.request import StoredRequest
+
+_JSON_KEY = re.compile(r'"([^"]+)"\s*:')
+
+
+def mark_passwords(form: Form, request: StoredRequest) -> None:
+    """Set ``is_secret`` on the controls that have the format ``password`` or are below a sensitive name."""
+    result = request.state.result if request.state else None
+    is_sensitive = secrets.build_server_masker(result.not_secret if result else ()).is_sensitive
+    for name, control in form.controls.items():
+        _mark_control(control, is_sensitive, has_sensitive_name=is_sensitive(name))
+
+
+def _mark_control(control: Control, is_sensitive: Callable[[str], bool], *, has_sensitive_name: bool) -> None:
+    if isinstance(control, GroupControl):
+        for name, child in control.children.items():
+            _mark_control(child, is_sensitive, has_sensitive_name=has_sensitive_name or is_sensitive(name))
+    elif isinstance(control, TableControl):
+        for row in control.rows:
+            _mark_control(row, is_sensitive, has_sensitive_name=has_sensitive_name)
+    else:
+        control.is_secret = has_sensitive_name or _has_password(control)
+
+
+def _has_password(control: Control) -> bool:
+    """Return whether any part of a control's value is a password. One input can hold a list or JSON."""
+    if '"format": "password"' in json.dumps(control.kind.schema, default=str):
+        return True
+    return has_sensitive_key(control.texts)
+
+
+def has_sensitive_key(texts: Sequence[str]) -> bool:
+    """Return whether an input has JSON with a sensitive name. The JSON may be invalid."""
+    json_texts = [text for text in texts if text.lstrip().startswith(("{", "["))]
+    names = {name for text in json_texts for name in _JSON_KEY.findall(text)}
+    return any(map(_is_sensitive_name, names))
+
+
+def mask_cell(column: str, displayed_texts: Sequence[str], texts: Sequence[str]) -> Sequence[str]:
+    """Mask what was typed into a table's cell, if the cell was masked or its column has a sensitive name."""
+    if MASK in "".join(displayed_texts) or _is_sensitive_name(column):
+        return [MASK]
+    return texts
+
+
+def _is_sensitive_name(name: str) -> bool:
+    return secrets.build_server_masker().is_sensitive(name)
