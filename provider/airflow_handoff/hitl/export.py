@@ -127,8 +127,9 @@ COLUMNS = _index_by_name(
         "Values",
         40,
         "The result and form values after this answer, with secrets masked and without the rows of a table "
-        "or long list. The approvals that released a result have the released values. A callback has its "
-        "status and the SHA-256 of its body, never the payload. Text if it is truncated.",
+        "or long list. The approvals that released a result have the released values. A rejection has the "
+        "result that was shown, unless it was recorded by 0.10 or earlier, or without snapshots. A callback "
+        "has its status and the SHA-256 of its body, never the payload. Text if it is truncated.",
         dict[str, Any] | str | None,
     ),
     Column("body", "Body", 40, "The body as it was asked, in plain text."),
@@ -147,7 +148,13 @@ COLUMNS = _index_by_name(
     Column("try_number", "Attempt", 11, "The try number.", int | None),
     Column("id", "Entry ID", 11, "The audit log entry, to which the other sheets refer.", int),
     Column("digest", "Digest", 20, "Identifies the question, values and files that the user saw."),
-    Column("changes", "Changes", 11, "The changed values. The workbook has their number.", list[AuditChange]),
+    Column(
+        "changes",
+        "Changes",
+        11,
+        "The changed values. A rejection has only its edits for `revise`. The workbook has their number.",
+        list[AuditChange],
+    ),
     Column(
         "tables",
         "Released rows",
