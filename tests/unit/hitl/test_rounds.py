@@ -187,6 +187,7 @@ def test_a_removed_result_is_named():
     [
         ("ada bob", "ada corrects", "the review, because only one vote is left"),
         ("ada bob", "ada changes", "new draft (2 rounds left) once 2 reviewers"),
+        ("ada bob", "ada changes, bob changes, ada changes, bob changes", "the last round"),
         ("ada bob cleo", "ada corrects", "new draft (2 rounds left) once 2 reviewers"),
     ],
 )

@@ -27,8 +27,12 @@ def _is_new_draft_out_of_reach(state: RequestState) -> bool:
     return count_outstanding_votes(state.policy, state.votes, state.level) == 1
 
 
-def _describe_rejections(state: RequestState, *, has_two_buttons: bool, has_voted: bool) -> str:
-    """Explain what a vote against the draft does before the last round."""
+def _describe_rejections(state: RequestState | None, *, has_two_buttons: bool, has_voted: bool) -> str:
+    """Explain what a vote against the draft does, if the request has rounds."""
+    if state is None or state.policy is None or state.policy.max_rounds == 1:
+        return ""
+    if not state.rounds_left:
+        return "This is the last round, so no more changes can be requested."
     required = state.required_rejections
     if not has_voted and _is_new_draft_out_of_reach(state):
         subject = "“Request changes” and “Reject” both end" if has_two_buttons else "Reject ends"
@@ -49,9 +53,7 @@ def _describe_rejections(state: RequestState, *, has_two_buttons: bool, has_vote
 
 
 def describe_plain_rejection(state: RequestState | None) -> str:
-    """Explain the option Reject in a channel that has only one button for it, unless it is final."""
-    if state is None or not state.rounds_left:
-        return ""
+    """Explain the option Reject in a channel that has only one button for it."""
     return _describe_rejections(state, has_two_buttons=False, has_voted=False)
 
 
@@ -60,11 +62,8 @@ def describe_actions(state: RequestState | None, *, has_voted: bool = True) -> s
 
     :param has_voted: Whether the reader would only replace their vote.
     """
-    if state is None or state.policy is None or state.policy.max_rounds == 1:
-        return ""
-    if not state.rounds_left:
-        return "This is the last round, so no more changes can be requested."
-    return _describe_rejections(state, has_two_buttons=state.offers_final_rejection, has_voted=has_voted)
+    has_two_buttons = state is not None and state.offers_final_rejection
+    return _describe_rejections(state, has_two_buttons=has_two_buttons, has_voted=has_voted)
 
 
 def describe_passed_edits(state: RequestState) -> str:

@@ -125,7 +125,7 @@ def _compare_results(state: RequestState, previous_result: str | None, formats: 
         if previous_result is None:
             return _Comparison()
         return _Comparison(note="The result was removed, so this draft has none.")
-    if result.value is None or previous_result is None or result.attached:
+    if result.value is None or previous_result is None:
         return _Comparison(skipped="the result")
     old = _split_result(previous_result)
     new = _split_result(result.value)
