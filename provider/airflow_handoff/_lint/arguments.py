@@ -50,8 +50,10 @@ def find_lenient_conversation(request: RequestTask) -> Problems:
 
 def find_ignored_attributes(request: RequestTask) -> Problems:
     """A subclass has an attribute such as ``required_approvals = 2``, which is not an argument."""
+    if request.is_standard:
+        return
     class_name = request.operator_class.__name__
-    for name in () if request.is_standard else overrides.list_ignored_restrictions(request.instance):
+    for name in overrides.list_ignored_restrictions(request.instance):
         yield request.task, f"{request.task_id} ignores the attribute {name} of {class_name}."
 
 
@@ -59,7 +61,8 @@ def find_joined_names(request: RequestTask) -> Problems:
     """Several assignees are in one string, as in ``assigned_users="ada, bob"``."""
     entries = [*request.list_policy_entries("groups"), *request.list_policy_entries("escalation")]
     for users in (request.arguments.get("assigned_users"), *(entry["users"] for entry in entries)):
-        for name in users if isinstance(users, (list, tuple, set)) else [users]:
+        names = users if isinstance(users, (list, tuple, set)) else [users]
+        for name in names:
             # A role, a group or an LDAP name can contain commas.
             if isinstance(name, str) and "," in name and is_literal(name) and not {":", "="} & set(name):
                 yield request.task, f"{request.task_id} is assigned to the single user {name!r}."

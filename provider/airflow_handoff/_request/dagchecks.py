@@ -76,7 +76,9 @@ def find_branch_tasks(task: Operator, name: str) -> list[str]:
 def list_direct_branch_names(task: Operator) -> set[str]:
     """Return the full and relative IDs of the direct downstream tasks, and of the groups around them."""
     full_ids = set(task.downstream_task_ids)
-    for child in task.downstream_list if full_ids else ():
+    if not full_ids:
+        return set()
+    for child in task.downstream_list:
         group = child.task_group
         while group is not None and not group.is_root:
             full_ids.add(str(group.group_id))

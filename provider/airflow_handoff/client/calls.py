@@ -412,15 +412,24 @@ def answer_request(
         headers[SEEN_HEADER] = f"{request.ti_id}:{request.digest or ''}"
     payload = {"chosen_options": list(options), "params_input": form}
     call = Call("PATCH", ref.path, request.region if request else {}, json=payload, headers=headers)
-    is_partial = request is not None and form and request.form and form.keys() != request.form.keys()
-    if request is not None and is_partial and request.handoff is None:
+    if request is not None and form and request.form and form.keys() != request.form.keys():
+        return (yield from _send_partial_answer(call, request, retry_timeout, clock))
+    body: dict[str, Any] = yield from _send_with_retries(call, retry_timeout, clock)
+    return body
+
+
+def _send_partial_answer(
+    call: Call, request: Request, retry_timeout: float, clock: Callable[[], float]
+) -> Operation[dict[str, Any]]:
+    """Send an answer whose fields differ from the form's, and complete it if the server requires that."""
+    if request.handoff is None:
         call = _complete_answer(call, request)
     try:
         body: dict[str, Any] = yield from _send_with_retries(call, retry_timeout, clock)
     except AnswerRejected as error:
         # Handoff gives reasons. Without its guard, Airflow 3.4.1 refuses a form with only some of its fields.
         is_refused_by_airflow = isinstance(error.body, Mapping) and error.body == {"detail": error.detail}
-        if request is None or request.handoff is None or not (is_partial and is_refused_by_airflow):
+        if request.handoff is None or not is_refused_by_airflow:
             raise
         body = yield from _send_with_retries(_complete_answer(call, request), retry_timeout, clock)
     return body

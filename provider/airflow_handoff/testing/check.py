@@ -69,8 +69,9 @@ def check(
     if as_json:
         click.echo(json.dumps(report.serialize()))
     else:
-        for explanation in () if quiet else report.explanations:
-            click.echo(explanation)
+        if not quiet:
+            for explanation in report.explanations:
+                click.echo(explanation)
         for finding in report.format_findings():
             click.echo(finding)
         for error in report.format_errors():

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import graphlib
 import json
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property, lru_cache, partial, wraps
 from typing import Any, Concatenate, Literal, ParamSpec, TypeVar
@@ -122,35 +122,45 @@ class Graph:
         #: The upstream tasks of each task that are requests, summaries or loop gates.
         self.upstream_deciders: dict[str, frozenset[str]] = {}
         for name in graphlib.TopologicalSorter(parents).static_order():
-            task = tasks[name]
             groups, loop = groups_and_loops.get(name, ((), None))
-            parent_nodes = [self.nodes[parent] for parent in parents[name]]
-            self.upstream_deciders[name] = frozenset(
-                parent.task_id for parent in parent_nodes if parent.kind
-            ).union(*(self.upstream_deciders[parent.task_id] for parent in parent_nodes))
-            inputs = [group["expand_input"] for group in groups]
-            if task.get("_is_mapped"):
-                inputs.append(task[task["_expand_input_attr"]])
-            input_lists = [
-                value for expand_input in inputs for value in _split_expand_input(expand_input["value"])
-            ]
-            follows_request = any(
-                self.nodes[decider_id].loop == loop for decider_id in self.upstream_deciders[name]
-            )
-            self.nodes[name] = Node(
-                task_id=name,
-                parents=frozenset(parents[name]),
-                children=frozenset(task.get("downstream_task_ids") or ()),
-                groups=tuple(group["path"] for group in groups),
-                expand_inputs=tuple(frozenset(_find_xcom_references(value)) for value in input_lists),
-                loop=loop,
-                kind=classify_task(task, follows_request=follows_request),
-                arguments=stored_rules.merge_serialized_fields(task),
-                literal_lists=tuple(
-                    value for value in map(strip_envelopes, input_lists) if isinstance(value, list)
-                ),
-            )
+            self._add_node(tasks[name], frozenset(parents[name]), groups, loop)
         _check_nodes(serialized.get("dag_id"), self.nodes.values())
+
+    def _add_node(
+        self,
+        task: Mapping[str, Any],
+        parents: frozenset[str],
+        groups: Sequence[Mapping[str, Any]],
+        loop: str | None,
+    ) -> None:
+        """Add a task whose parents have been added. *groups* are the mapped task groups around it."""
+        name = task["task_id"]
+        parent_nodes = [self.nodes[parent] for parent in parents]
+        self.upstream_deciders[name] = frozenset(
+            parent.task_id for parent in parent_nodes if parent.kind
+        ).union(*(self.upstream_deciders[parent.task_id] for parent in parent_nodes))
+        inputs = [group["expand_input"] for group in groups]
+        if task.get("_is_mapped"):
+            inputs.append(task[task["_expand_input_attr"]])
+        input_lists = [
+            value for expand_input in inputs for value in _split_expand_input(expand_input["value"])
+        ]
+        follows_request = any(
+            self.nodes[decider_id].loop == loop for decider_id in self.upstream_deciders[name]
+        )
+        self.nodes[name] = Node(
+            task_id=name,
+            parents=parents,
+            children=frozenset(task.get("downstream_task_ids") or ()),
+            groups=tuple(group["path"] for group in groups),
+            expand_inputs=tuple(frozenset(_find_xcom_references(value)) for value in input_lists),
+            loop=loop,
+            kind=classify_task(task, follows_request=follows_request),
+            arguments=stored_rules.merge_serialized_fields(task),
+            literal_lists=tuple(
+                value for value in map(strip_envelopes, input_lists) if isinstance(value, list)
+            ),
+        )
 
     @cached_property
     def summaries_and_downstream(self) -> frozenset[str]:
