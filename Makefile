@@ -219,9 +219,13 @@ bench-request-page: $(VERSION_ENVS) # CHECKOUT is another release, in which `mak
 	$(if $(CHECKOUT),,$(error Name the checkout to compare with: make bench-request-page CHECKOUT=PATH))
 	@$(BIN)/python -m benchmarks.request_page "$(CHECKOUT)"
 
+bench-open-pages: $(DEV_ENV)
+	$(if $(CHECKOUT),,$(error Name the checkout to compare with: make bench-open-pages CHECKOUT=PATH))
+	@$(BIN)/python -m benchmarks.open_pages "$(CHECKOUT)"
+
 bench-start-check: $(FAB_ENV)
 	@$(FAB_BIN)/python -m benchmarks.start_check $(ARGS)
 
-.PHONY: features evidence $(BENCHMARKS) bench-answers bench-request-page bench-start-check
+.PHONY: features evidence $(BENCHMARKS) bench-answers bench-open-pages bench-request-page bench-start-check
 
 include scripts/release.mk
