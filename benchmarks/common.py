@@ -9,11 +9,12 @@ import platform
 import re
 import statistics
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
 import psutil
+from scripts.version import NEXT
 
 RESULTS = Path(__file__).resolve().parent / "results"
 #: Each round lasts at least this long, because the kernel reports CPU time in steps of 10 ms and a single
@@ -72,7 +73,13 @@ def load_results(name: str, default: Any = None) -> Any:
     return json.loads(path.read_text()) if path.exists() else default
 
 
-def save_results(name: str, results: object) -> None:
-    """Replace the saved results of a benchmark."""
+def add_version(result: Mapping[str, Any]) -> dict[str, Any]:
+    """Name the version of Handoff that has measured a result, unless it is from an earlier run."""
+    return {**result, "measured_with": result.get("measured_with", NEXT)}
+
+
+def save_results(name: str, results: Mapping[str, Any] | list[dict[str, Any]]) -> None:
+    """Replace the saved results of a benchmark. Each item of a list has its own version."""
+    content = list(map(add_version, results)) if isinstance(results, list) else add_version(results)
     RESULTS.mkdir(exist_ok=True)
-    (RESULTS / f"{name}.json").write_text(json.dumps(results, indent=2) + "\n")
+    (RESULTS / f"{name}.json").write_text(json.dumps(content, indent=2) + "\n")

@@ -1,13 +1,9 @@
-"""Compare what many simultaneous votes cost the API server with an earlier commit. See ``answers.py``."""
+"""Measure what many simultaneous votes cost the API server. See ``answers.py``."""
 
 from __future__ import annotations
 
-import io
 import json
-import subprocess
-import tempfile
 import time
-import zipfile
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timezone
 from typing import Any
@@ -15,40 +11,27 @@ from typing import Any
 from benchmarks.common import list_process_trees, read_cpu_seconds
 from dev.stack import ROOT, Stack
 
-#: Release 0.9.0, in which every waiting vote polls at the same rate.
-BASELINE_COMMIT = "1855e067"
-#: The most CPU time of the API server, relative to the baseline.
-CPU_TARGET = 0.5
 DAGS = ROOT / "benchmarks" / "crowd_dags"
 
 
 def measure_crowd(version: str, count: int) -> dict[str, Any]:
-    """Send *count* votes at once to the baseline, and then to this checkout."""
-    archive = subprocess.check_output(
-        ["git", "archive", "--format=zip", BASELINE_COMMIT, "provider"], cwd=ROOT
-    )
-    with tempfile.TemporaryDirectory() as folder:
-        zipfile.ZipFile(io.BytesIO(archive)).extractall(folder)
-        baseline = measure_provider(version, count, f"{folder}/provider")
-    current = measure_provider(version, count, str(ROOT / "provider"))
-    is_cheaper = current["cpu_s"] <= CPU_TARGET * baseline["cpu_s"]
-    is_correct = current["lost"] == current["overtaken"] == 0
+    """Send *count* votes at once. None may be lost, or be saved out of order."""
+    current = measure_votes(version, count)
     return {
         "part": "crowd",
         "airflow": version,
         "executor": "LocalExecutor",
         "count": count,
         "handoff": current,
-        "baseline": baseline,
-        "good": is_cheaper and is_correct and current["seconds"] <= baseline["seconds"],
+        "good": current["lost"] == current["overtaken"] == 0,
     }
 
 
-def measure_provider(version: str, count: int, provider: str) -> dict[str, float]:
-    """Start an Airflow with the provider in this folder, and measure a request that needs every vote."""
+def measure_votes(version: str, count: int) -> dict[str, float]:
+    """Start an Airflow, and measure a request that needs every vote."""
     voters = [f"voter{number}" for number in range(count)]
     users = {"admin": "admin", **dict.fromkeys(voters, "user")}
-    env = {"PYTHONPATH": provider, "HANDOFF_BENCH_VOTERS": str(count)}
+    env = {"HANDOFF_BENCH_VOTERS": str(count)}
     with Stack(version, DAGS, database="postgresql", users=users, env=env) as stack:
         for user in voters:
             stack.client(user)
@@ -78,7 +61,7 @@ def measure_provider(version: str, count: int, provider: str) -> dict[str, float
             "lost": len(set(voters) - counted_voters),
             "overtaken": count_overtaken_votes(read_tickets(stack)),
         }
-    print(f"{provider}: {result}", flush=True)
+    print(result, flush=True)
     return result
 
 

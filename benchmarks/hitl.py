@@ -30,7 +30,7 @@ from typing import Any
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from benchmarks.common import list_process_trees, load_results, read_cpu_seconds, save_results  # noqa: E402
+from benchmarks.common import add_version, list_process_trees, load_results, read_cpu_seconds, save_results  # noqa: E402
 from dev.stack import NEWEST, Stack  # noqa: E402
 
 DAGS = Path(os.environ.get("HANDOFF_BENCH_DAGS", ROOT / "benchmarks" / "dags"))
@@ -409,7 +409,7 @@ def main() -> int:
         measured = {(f["name"], f["airflow"]) for f in result["figures"]}
         earlier = load_results("hitl", default={}) if arguments.only else {}
         kept = [f for f in earlier.get("figures", ()) if (f["name"], f["airflow"]) not in measured]
-        result["figures"] = [*kept, *result["figures"]]
+        result["figures"] = [*kept, *map(add_version, result["figures"])]
         result["versions"] = {**earlier.get("versions", {}), **result["versions"]}
         save_results("hitl", result)
     print(json.dumps(result, indent=2) if arguments.json else render_table(figures))

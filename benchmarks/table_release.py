@@ -158,7 +158,7 @@ def main() -> None:
     parser.add_argument("--only", choices=parts)
     only = parser.parse_args().only
     logging.disable(logging.WARNING)
-    results = load_results("table_release", default={})
+    results = load_results("table_release", default={}) if only else {}
     for name in [only] if only else parts:
         results[name] = parts[name]()
     save_results("table_release", results)

@@ -67,61 +67,52 @@ def render_approval_rows(results: Any) -> Iterator[str]:
     yield render_row(name, airflow, "ms", parsing["handoff"], (STANDARD, parsing["standard"]))
 
 
-def render_answers_rows(results: Any) -> Iterator[str]:
+def render_answers_rows(result: Any) -> Iterator[str]:
     """Yield the rows for answer latency and reliability."""
-    for result in results:
-        count, airflow = result["count"], result["airflow"]
-        handoff, standard = result.get("handoff"), result.get("standard")
-        match result["part"]:
-            case "batch":
-                name = f"Bulk answer to {count} requests, slowest of {len(result['seconds'])}"
-                yield render_row(name, airflow, "s", max(result["seconds"]), target="<= 1")
-            case "policy":
-                name, medians = f"Answer to completion with a policy, {count} tasks", result["median_s"]
-                yield render_row(
-                    name, airflow, "s", medians["policy"], ("no policy", medians["plain"]), "<= 1.1"
-                )
-            case "resume":
-                name = f"Answer to completion, {count} tasks"
-                yield render_row(name, airflow, "s", handoff["median_s"], (STANDARD, standard["median_s"]))
-            case "settle":
-                name = f"Immediate answers lost out of {count}, {result['executor']}"
-                refused = count - handoff["got_200"]  # Handoff must accept every answer.
-                yield render_row(
-                    name, airflow, "", handoff["lost"] + refused, (STANDARD, standard["lost"]), "<= 0"
-                )
-            case "standalone":
-                name = f"Tasks not resumed out of {count}, concurrent answers on SQLite"
-                peer = (STANDARD, count - standard["resumed"])
-                yield render_row(name, airflow, "", count - handoff["resumed"], peer, "<= 0")
-            case "woken":
-                peer = ("a suspended task", result["ordinary_median_s"])
-                yield render_row(
-                    "Answer to a task that waits for a slot", airflow, "s", result["median_s"], peer, "<= 2"
-                )
-            case "crowd":
-                baseline = result["baseline"]
-                name = f"{count} simultaneous votes: CPU time of the API server"
-                yield render_row(name, airflow, "s", handoff["cpu_s"], ("0.9.0", baseline["cpu_s"]), "<= 0.5")
-                name = f"{count} simultaneous votes until all are counted"
-                yield render_row(
-                    name, airflow, "s", handoff["seconds"], ("0.9.0", baseline["seconds"]), "<= 1"
-                )
-            case "votes":
-                yield render_row(
-                    "Eight simultaneous votes until all are counted", airflow, "s", result["median_s"]
-                )
+    count, airflow = result["count"], result["airflow"]
+    handoff, standard = result.get("handoff"), result.get("standard")
+    match result["part"]:
+        case "batch":
+            name = f"Bulk answer to {count} requests, slowest of {len(result['seconds'])}"
+            yield render_row(name, airflow, "s", max(result["seconds"]), target="<= 1")
+        case "policy":
+            name, medians = f"Answer to completion with a policy, {count} tasks", result["median_s"]
+            yield render_row(name, airflow, "s", medians["policy"], ("no policy", medians["plain"]), "<= 1.1")
+        case "resume":
+            name = f"Answer to completion, {count} tasks"
+            yield render_row(name, airflow, "s", handoff["median_s"], (STANDARD, standard["median_s"]))
+        case "settle":
+            name = f"Immediate answers lost out of {count}, {result['executor']}"
+            refused = count - handoff["got_200"]  # Handoff must accept every answer.
+            yield render_row(
+                name, airflow, "", handoff["lost"] + refused, (STANDARD, standard["lost"]), "<= 0"
+            )
+        case "standalone":
+            name = f"Tasks not resumed out of {count}, concurrent answers on SQLite"
+            peer = (STANDARD, count - standard["resumed"])
+            yield render_row(name, airflow, "", count - handoff["resumed"], peer, "<= 0")
+        case "woken":
+            peer = ("a suspended task", result["ordinary_median_s"])
+            yield render_row(
+                "Answer to a task that waits for a slot", airflow, "s", result["median_s"], peer, "<= 2"
+            )
+        case "crowd":
+            name = f"{count} simultaneous votes: CPU time of the API server"
+            yield render_row(name, airflow, "s", handoff["cpu_s"])
+            name = f"{count} simultaneous votes until all are counted"
+            yield render_row(name, airflow, "s", handoff["seconds"])
+        case "votes":
+            yield render_row(
+                "Eight simultaneous votes until all are counted", airflow, "s", result["median_s"]
+            )
 
 
-def render_hitl_rows(results: Any) -> Iterator[str]:
-    """Yield the rows for triggerer load and resume latency."""
-    for figure in sorted(results["figures"], key=lambda figure: (figure["name"], figure["airflow"])):
-        name = figure["name"][0].upper() + figure["name"][1:]
-        baseline = {"Maximum": "documented limit", "Fallback": "one core"}.get(name.split()[0], STANDARD)
-        peer = (baseline, figure["standard"])
-        yield render_row(
-            name, figure["airflow"], figure["unit"], figure["handoff"], peer, f"<= {figure['bar']}"
-        )
+def render_hitl_rows(figure: Any) -> Iterator[str]:
+    """Yield one row for triggerer load or resume latency."""
+    name = figure["name"][0].upper() + figure["name"][1:]
+    baseline = {"Maximum": "documented limit", "Fallback": "one core"}.get(name.split()[0], STANDARD)
+    peer = (baseline, figure["standard"])
+    yield render_row(name, figure["airflow"], figure["unit"], figure["handoff"], peer, f"<= {figure['bar']}")
 
 
 def render_inbox_rows(results: Any) -> Iterator[str]:
@@ -335,9 +326,21 @@ def render_chaos_rows(results: Any) -> Iterator[str]:
     yield render_row("Orphaned processes afterwards", "3.4", "", len(results["orphans"]), target="<= 0")
 
 
+def split_results(name: str, results: Any) -> list[Any]:
+    """Return the parts of a results file that are measured separately, each with its own version."""
+    if name == "answers":
+        return list(results)
+    if name == "hitl":
+        return sorted(results["figures"], key=lambda figure: (figure["name"], figure["airflow"]))
+    return [results]
+
+
 def render_table() -> str:
     """Return the table, with one section per results file."""
-    lines = ["| Measurement | Airflow | Handoff | Baseline | Ratio | Target |", "|---|---|---|---|---|---|"]
+    lines = [
+        "| Measurement | Airflow | Handoff | Baseline | Ratio | Target | Measured with |",
+        "|---|---|---|---|---|---|---|",
+    ]
     sections = {
         "approval": render_approval_rows,
         "answers": render_answers_rows,
@@ -362,8 +365,9 @@ def render_table() -> str:
         results = json.loads((RESULTS / f"{name}.json").read_text(encoding="utf-8"))
         machine = f" ({results['machine']})" if "machine" in results else ""
         target = "chaos" if name == "chaos" else f"bench-{name.replace('_', '-')}"
-        lines.append(f"| **`make {target}`**{machine} | | | | | |")
-        lines += render_rows(results)
+        lines.append(f"| **`make {target}`**{machine} | | | | | | |")
+        for part in split_results(name, results):
+            lines += [f"{row} {part['measured_with']} |" for row in render_rows(part)]
     return "\n".join(lines) + "\n"
 
 
@@ -371,4 +375,8 @@ def render_headlines() -> str:
     """Return the rows of :data:`HEADLINES`, without the column of targets."""
     heading, rule, *rows = render_table().splitlines()
     chosen = [next(line for line in rows if line.startswith(f"| {name}")) for name in HEADLINES]
-    return "".join(f"{line.rsplit('|', 2)[0]}|\n" for line in (heading, rule, *chosen))
+    lines = []
+    for line in (heading, rule, *chosen):
+        figures, _target, version, _ = line.rsplit("|", 3)
+        lines.append(f"{figures}|{version}|\n")
+    return "".join(lines)

@@ -15,6 +15,7 @@ from pathlib import Path
 
 import psutil
 import tests.conftest  # noqa: F401 - keeps Airflow's imports away from the caller's AIRFLOW_HOME
+from benchmarks.common import add_version
 from dev.receivers import build_smtp_environment, run_mail_server
 from dev.stack import NEWEST, ROOT
 from tests.chaos.faults import FaultyCluster
@@ -117,7 +118,7 @@ def main():
         cluster.wait_dag("programs")
         for user in users:
             cluster.client(user)
-        report = exercise(cluster, options)
+        report = add_version(exercise(cluster, options))
         print(text := json.dumps(report, indent=2))
         if options.output:
             options.output.write_text(text + "\n")
