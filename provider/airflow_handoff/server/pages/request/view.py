@@ -495,7 +495,7 @@ def _build_change_notice(user_input: FormInput) -> dict[str, Any]:
         title = "Your answer was not saved because the request changed after you opened it."
     text = f"{user_input.describe_repeated_exclusions()} Review it again.".lstrip()
     if user_input.form.fields and not user_input.is_kept:
-        text += " What you entered in the form was not kept."
+        text += " The form has the new values, without your edits."
     elif user_input.draft or user_input.form.describe_edits():
         kept_changes = "other changes" if user_input.conflicts else "changes"
         text += f" Your {kept_changes} were kept."
