@@ -115,6 +115,11 @@ limit-is-raised-strict: &unread
 limit-is-raised: &warned {<<: *unread, strict: null, error: null, ask: {error: no longer asked}}
 missing-file-has-arrived: {<<: *warned, strict: false}
 unread-answer-of-an-earlier-release: {<<: *warned, strict: true, upgraded: true}
+first-question-vanishes: &vanished
+  <<: *unread
+  runs: [[{subject: "Exceed the limit?", body: A}, B], [B]]
+  ask: {error: its name changed}
+vanished-question-cannot-be-ignored: {<<: *vanished, catches: true}
 last-item-leaves-the-list: {<<: *unread, runs: [[A, B], [A, B], [A]], used: [A]}
 
 earlier-release-is-compared-as-before:

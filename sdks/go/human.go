@@ -49,8 +49,8 @@ func (a Answer) Choice() string {
 // before the call must therefore be cheap and safe to repeat. Concurrent calls are asked in turn, and must come in
 // the same order each time.
 //
-// Handoff's guards do not know that a task asks, so a user who marks it or a later task as successful gets past the
-// question. For an approval in a native Dag, use [Dag.Approval], [Dag.ApprovalWith] or [Dag.ApproveValue].
+// The Dag does not declare the question, so a user gets past it by marking a later task as successful, or this one
+// before it asks. For an approval in a native Dag, use [Dag.Approval], [Dag.ApprovalWith] or [Dag.ApproveValue].
 func (c *Context) AskHuman(question Question) (Answer, error) {
 	return c.askQuestion(question, false)
 }

@@ -72,7 +72,7 @@ func (r *replay) checkUnreadAnswers(mayFail bool) error {
 		event, _ := recorded["event"].(object)
 		text := fmt.Sprintf("Question %d (%q) is no longer asked, so its answer [%s] was not read. %s", index+1,
 			recorded["subject"], strings.Join(listChosenOptions(event), ", "), changeRemedy)
-		if mayFail && getContent(answer)["strict"] == true {
+		if mayFail && isStrict(answer) {
 			return Fail(text)
 		}
 		Logger(sdkLogger).Warn(text)
@@ -132,10 +132,18 @@ func getContent(answer any) object {
 	return content
 }
 
+func isStrict(answer any) bool {
+	return getContent(answer)["strict"] == true
+}
+
 // checkQuestion returns an error if the recorded answer must not apply to the question.
 func (c *Context) checkQuestion(recorded object, question Question, allowsRewording bool) error {
 	if recorded["subject"] != question.Subject && !allowsRewording {
 		c.mismatched = append(c.mismatched, c.replayedCount-1)
+		if slices.ContainsFunc(c.answers[c.replayedCount-1:], isStrict) { // A retry would not know that answer.
+			c.questionError = c.checkUnreadAnswers(true)
+			return c.questionError
+		}
 		return fmt.Errorf("question %d changed from %q to %q: a task must ask the same questions in the same order "+
 			"each time it runs. If concurrent calls can change their order, ask before you start them. %s",
 			c.replayedCount, recorded["subject"], question.Subject, changeRemedy)

@@ -209,12 +209,19 @@ _LEVEL_PREFIX_PATTERN = re.compile(
     r"(TRACE|DEBUG|INFO|NOTICE|WARN|WARNING|ERROR|SEVERE|FATAL|CRITICAL|CONFIG|FINE|FINER|FINEST)\b[\]:]?(?=\s|$)"
 )
 
+# How the Python SDK writes a record that it cannot send, as in a forked child. Before 0.4.1 it had no prefix.
+_SDK_RECORD_PATTERN = re.compile(
+    rb"(?:(?:DEBUG|INFO|WARNING|ERROR|CRITICAL) )?"
+    rb'(\{"timestamp": "[^"]{27}", "level": "\w+", "logger": "[^"]*", "event": )'
+)
+
 
 class OutputDecoder:
     """
     Decode a program's stdout or stderr into log records.
 
-    A line that starts with an uppercase level name is logged at that level.
+    A line that starts with an uppercase level name is logged at that level. A record of the Python SDK is
+    parsed, so that its fields are masked like those on the log channel.
 
     :param stream: ``stdout`` or ``stderr``. Records use the logger ``task.<stream>``.
     :param level: The level for all other lines.
@@ -228,11 +235,20 @@ class OutputDecoder:
 
     def feed(self, data: bytes | bytearray | memoryview) -> list[LogRecord]:
         """Consume bytes and return a record for each completed line."""
-        return [self._build_record(line) for line in self._lines.feed(data)]
+        return [record for line in self._lines.feed(data) for record in self._parse_records(line)]
 
     def end(self) -> list[LogRecord]:
         """Return a record for the last line if it has no trailing newline."""
-        return [self._build_record(line) for line in self._lines.end()]
+        return [record for line in self._lines.end() for record in self._parse_records(line)]
+
+    def _parse_records(self, line: Line) -> list[LogRecord]:
+        match = _SDK_RECORD_PATTERN.search(line.data) if b'{"timestamp": ' in line.data else None
+        if match is None:
+            return [self._build_record(line)]
+        record = parse_line(Line(line.data[match.start(1) :], line.truncated_bytes))
+        if unfinished_text := line.data[: match.start()]:  # For example, a progress bar.
+            return [self._build_record(Line(unfinished_text, 0)), record]
+        return [record]
 
     def _build_record(self, line: Line) -> LogRecord:
         text = line.decode()

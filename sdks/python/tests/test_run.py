@@ -468,7 +468,7 @@ class Logging(unittest.TestCase):
         """Its output does not interleave with its parent's, and starts with its level."""
         run = run_program(startup("forks"))
         self.assertEqual(run.events(), ["loading", "of the parent"])
-        self.assertRegex(run.stderr, r"(?m)^INFO \S+: of the child")
+        self.assertRegex(run.stderr, r"(?m)^INFO \{.*of the child")
 
     def test_printed_lines(self):
         """What is printed goes to stdout, its last line without a newline too."""

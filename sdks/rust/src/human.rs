@@ -213,9 +213,9 @@ impl Context {
     /// and safe to repeat. A resume function runs again with the same event. Concurrent calls are asked in
     /// turn, and must come in the same order each time.
     ///
-    /// Handoff's guards do not know that a task asks, so a user who marks it or a later task as successful
-    /// gets past the question. For an approval in a native Dag, use [`Dag::approval`](crate::Dag::approval) or
-    /// one of its variants.
+    /// The Dag does not declare the question, so a user gets past it by marking a later task as successful, or
+    /// this one before it asks. For an approval in a native Dag, use [`Dag::approval`](crate::Dag::approval)
+    /// or one of its variants.
     ///
     /// ```
     /// # use airflow_handoff_sdk::{Context, Question, TaskResult};

@@ -62,6 +62,14 @@ impl Replay {
 
     /// Reports the answers that the function has not asked for again. A strict one may fail the task.
     pub(crate) fn check_unread_answers(&self, may_fail: bool) -> TaskResult<()> {
+        match self.report_unread_answers(may_fail) {
+            Some(reason) => Err(TaskError::fail_without_retry(reason)),
+            None => Ok(()),
+        }
+    }
+
+    /// Logs the unread answers, and returns why the task must fail, if it must.
+    fn report_unread_answers(&self, may_fail: bool) -> Option<String> {
         for (index, answer) in self.answers.iter().enumerate().skip(self.used) {
             let text = format!(
                 "Question {} ({:?}) is no longer asked, so its answer [{}] was not read. {REMEDY}",
@@ -69,12 +77,12 @@ impl Replay {
                 get_subject(answer),
                 list_chosen_options(answer).join(", ")
             );
-            if may_fail && get_content_field(answer, "strict") == Some(&Value::Bool(true)) {
-                return Err(TaskError::fail_without_retry(text));
+            if may_fail && is_strict(answer) {
+                return Some(text);
             }
             tracing::warn!("{text}");
         }
-        Ok(())
+        None
     }
 
     /// Fails if a question has moved, or if a strict one has changed.
@@ -99,6 +107,11 @@ impl Replay {
         let Some(answer) = self.answers.get(index) else { return Ok(None) };
         let earlier_subject = get_subject(answer);
         if earlier_subject != question.subject && !comparison.allows_rewording {
+            // A retry would not know the strict answer.
+            if self.answers[index..].iter().any(is_strict) {
+                self.failure = self.report_unread_answers(true);
+                self.check_failure()?;
+            }
             return Err(TaskError::message(format!(
                 "question {} changed from {earlier_subject:?} to {:?}: a task must ask the same questions in \
                  the same order each time it runs. If concurrent calls can change their order, ask before \
@@ -231,6 +244,10 @@ fn get_content_field<'a>(answer: &'a Value, name: &str) -> Option<&'a Value> {
 fn list_chosen_options(answer: &Value) -> Vec<&str> {
     let options = answer.get("event").and_then(|event| event.get("chosen_options"));
     options.and_then(Value::as_array).unwrap_or_default().iter().filter_map(Value::as_str).collect()
+}
+
+fn is_strict(answer: &Value) -> bool {
+    get_content_field(answer, "strict") == Some(&Value::Bool(true))
 }
 
 fn get_subject(answer: &Value) -> &str {

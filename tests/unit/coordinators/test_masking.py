@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import json
+from pathlib import Path
+
 import pytest
 from tests.unit.sdks import programs
 
@@ -64,3 +67,52 @@ def test_percent_encoded_password_is_masked(stage):
     """Each library encodes other characters."""
     source = "from urllib.parse import *\nsay(f'{quote(password)} {quote_plus(password)}'); succeed()"
     assert "*** ***" in stage.script(READ + source).lines()
+
+
+@pytest.mark.parametrize(
+    "escaped",
+    [r"hunter\u0026\u003cä=", r"hunter\u0026\u003cä\u003d", r"hunter&<\u00e4="],
+    ids=["go", "gson", "ascii"],
+)
+@pytest.mark.parametrize("source", ["password", "extra", "variable", "mask_secret"])
+def test_json_escaped_secret_is_masked(stage, request, source, escaped):
+    """Each case has its own secret, because the masker lasts as long as the process."""
+    prefix = request.node.callspec.id
+    secret = f"{prefix}hunter&<ä="
+    read = READ
+    if source == "variable":
+        stage.api.variables["api_key"] = secret
+        read = 'ask("GetVariable", key="api_key")\n'
+    elif source == "mask_secret":
+        read = f'ask("MaskSecret", value={secret!a})\n'
+    else:
+        stage.api.connections["db"][source] = (
+            secret if source == "password" else json.dumps({"token": secret})
+        )
+    assert "sent ***" in stage.script(f"{read}say('sent ' + {prefix + escaped!a}); succeed()").lines()
+
+
+FORKING_PROGRAM = """
+import logging, os, sys
+sys.path.insert(0, {sdk!r})
+from airflow_handoff_sdk import logs
+
+logs.install()
+if os.fork() == 0:
+    sys.stderr.reconfigure(encoding="ascii", errors="backslashreplace")
+    print("50%", end="", file=sys.stderr, flush=True)
+    logging.warning("of the child", exc_info=ValueError(password), extra=dict(access_token="hunter3"))
+    os._exit(0)
+os.wait()
+succeed()
+"""
+
+
+def test_record_of_a_forked_child_is_masked(stage):
+    """It arrives through stderr, here after an unfinished line."""
+    sdk = Path(__file__).resolve().parents[3] / "sdks" / "python" / "src"
+    result = stage.script(READ + FORKING_PROGRAM.format(sdk=str(sdk)))
+    assert "hunter" not in result.text
+    (record,) = [json.loads(line) for line in result.text.splitlines() if "of the child" in line]
+    assert (record["event"], record["level"], record["access_token"]) == ("of the child", "warning", "***")
+    assert "50%" in result.lines()

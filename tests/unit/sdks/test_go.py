@@ -64,6 +64,7 @@ API_DIGESTS = {
     "0.4.1": "4b6b364cbbc0ed32",
     "0.4.2": "4b6b364cbbc0ed32",
     "0.4.3": "4b6b364cbbc0ed32",
+    "0.4.4": "4b6b364cbbc0ed32",
 }
 
 

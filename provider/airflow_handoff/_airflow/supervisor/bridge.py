@@ -26,7 +26,7 @@ from pydantic import BaseModel, TypeAdapter, ValidationError
 
 from airflow_handoff._airflow.supervisor.config import get_custom_xcom_backend, get_state_store_backend
 from airflow_handoff._airflow.supervisor.lookups import Lookups, get_secrets_team
-from airflow_handoff._airflow.supervisor.masking import mask_secrets
+from airflow_handoff._airflow.supervisor.masking import mask_json_forms, mask_secrets
 from airflow_handoff._airflow.supervisor.replies import (
     LogWriter,
     Reply,
@@ -109,6 +109,7 @@ class TaskBridge:
             self.last_hitl_request = model.model_dump(exclude={"type"})
         if name == "MaskSecret":
             mask_secret(model.value, model.name)
+            mask_json_forms(model.value, model.name)
         try:
             with _block_timeout_alarm():
                 message = _runner.SUPERVISOR_COMMS.send(model)

@@ -12,6 +12,11 @@ from urllib.parse import quote, quote_plus
 #: The characters that URL libraries leave unencoded in a password: none, Python's default, Go's,
 #: JavaScript's ``encodeURIComponent``, and the URL standard that Node.js and Rust's ``url`` follow.
 _UNENCODED_CHARACTER_SETS = ("", "/", "$&+,;=", "!'()*", "!$%&'()*+,")
+#: The characters that JSON libraries escape although they need not: none, Go's and Gson's.
+_JSON_ESCAPE_TABLES = [
+    {ord(character): f"\\u{ord(character):04x}" for character in characters}
+    for characters in ("", "&<>\u2028\u2029", "&<>='\u2028\u2029")
+]
 _JSON_FIELD_BY_REPLY = {"ConnectionResult": "extra", "VariableResult": "value"}
 #: What remains of a character that was cut in the middle.
 _PARTIAL_CHARACTER = re.compile(r"(?:(?:\\x[0-9a-f]{2}){1,3}|\?)\Z")
@@ -39,13 +44,35 @@ def mask_derived_secrets(message: Any) -> None:
     if json_field is None:
         return
     text = getattr(message, json_field)
+    name = getattr(message, "key", None)
     if isinstance(text, str) and text[:1] in ("{", "["):
         with contextlib.suppress(ValueError):
-            _register_secret(json.loads(text), getattr(message, "key", None))
+            content = json.loads(text)
+            _register_secret(content, name)
+            mask_json_forms(content, name)
+    if json_field == "value":
+        mask_json_forms(text, name)
     if json_field == "extra" and (password := message.password):
         forms = {quote(password, safe) for safe in _UNENCODED_CHARACTER_SETS} | {quote_plus(password)}
-        forms |= {json.dumps(password, ensure_ascii=escaped)[1:-1] for escaped in (True, False)}
         for form in forms - {password}:
+            _register_secret(form)
+        mask_json_forms(password, name=None)
+
+
+def mask_json_forms(value: Any, name: str | None) -> None:
+    """Mask the JSON-escaped forms of the strings in *value* that have no name, or a sensitive one."""
+    from airflow.sdk._shared.secrets_masker import redact
+
+    if isinstance(value, dict):
+        for key, item in value.items():
+            mask_json_forms(item, key)
+    elif isinstance(value, list):
+        for item in value:
+            mask_json_forms(item, name)
+    elif isinstance(value, str) and (not name or redact("", name)):  # A sensitive name masks any value.
+        minimal_form = json.dumps(value, ensure_ascii=False)[1:-1]
+        forms = {json.dumps(value)[1:-1], *map(minimal_form.translate, _JSON_ESCAPE_TABLES)}
+        for form in forms - {value}:
             _register_secret(form)
 
 

@@ -30,6 +30,7 @@ from airflow_handoff._airflow.supervisor.lookups import Lookups, get_secrets_tea
 from airflow_handoff._airflow.supervisor.masking import (
     MAX_REASON_CHARS,
     mask_derived_secrets,
+    mask_json_forms,
     mask_retry_reason,
 )
 from airflow_handoff._airflow.supervisor.probe import check_supervisor_api
@@ -239,6 +240,8 @@ class TaskSupervisor(ActivitySubprocess):
         return self._lookups.answer_request(model, forward)
 
     def _forward_request(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
+        if type(model).__name__ == "MaskSecret":
+            mask_json_forms(model.value, model.name)
         self._replies.clear()
         token = None
         if carrier:

@@ -180,15 +180,15 @@ class WireHandler(logging.Handler):
 
 
 def _write_to_stderr(data: bytes) -> None:
-    """Write each line of a record after its level, without which the coordinator would log it as an error."""
-    fields = json.loads(data.decode("utf-8", "replace"))
-    level = fields.pop("level").upper()
-    text = f"{fields.pop('logger')}: {fields.pop('event')}"
-    for name in ("timestamp", "filename", "lineno"):
-        fields.pop(name, None)
-    if fields:
-        text += f" {json.dumps(fields)}"
-    sys.stderr.write("".join(f"{level} {line}\n" for line in text.splitlines()))
+    """Write a JSON line after its level, which also works with a coordinator that does not parse it."""
+    text = data.decode("utf-8", "replace")
+    line = f"{json.loads(text)['level'].upper()} {text}"
+    stream = getattr(sys.stderr, "buffer", None)
+    if stream is None:
+        sys.stderr.write(line)
+        return
+    stream.write(line.encode())  # Another encoding would keep a secret from being masked.
+    stream.flush()
 
 
 def format_line(record: logging.LogRecord) -> bytes:

@@ -32,6 +32,10 @@ def describe_content(subject: str, body: str | None, options: Sequence[str]) -> 
     return {"digest": f"v1:{digest.hexdigest()}", "options": list(options)}
 
 
+def _is_strict(answer: dict[str, Any]) -> bool:
+    return bool((answer.get("content") or {}).get("strict"))
+
+
 class Replay:
     """The answers that this try has received, and how many of them have been replayed."""
 
@@ -75,7 +79,7 @@ class Replay:
                 f"Question {position} ({answer['subject']!r}) is no longer asked, so its answer [{options}] "
                 f"was not read. {_REMEDY}"
             )
-            if may_fail and (answer.get("content") or {}).get("strict"):
+            if may_fail and _is_strict(answer):
                 raise Fail(text)
             logging.getLogger("airflow_handoff_sdk").warning("%s", text)
 
@@ -89,6 +93,7 @@ class Replay:
             return None
         answer = self.answers[self.used]
         if answer["subject"] != subject:
+            self._fail_for_strict_answer()
             raise SdkError(
                 f"question {self.used + 1} changed from {answer['subject']!r} to {subject!r}: a task "
                 "must ask the same questions in the same order each time it runs. If concurrent calls can "
@@ -98,6 +103,16 @@ class Replay:
         self.shown_digests.append(content["digest"])
         self._check_content(answer, content, strict)
         return answer["event"]  # type: ignore[no-any-return]
+
+    def _fail_for_strict_answer(self) -> None:
+        """Fail without retries if a strict answer is unread, because a retry would not know it."""
+        if not any(map(_is_strict, self.answers[self.used :])):
+            return
+        try:
+            self.check_unread_answers(may_fail=True)
+        except Fail as failure:
+            self.failure = failure
+            raise
 
     def _check_content(self, answer: dict[str, Any], content: dict[str, Any], strict: bool | None) -> None:
         recorded = answer.get("content")
