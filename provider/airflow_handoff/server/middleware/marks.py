@@ -28,7 +28,7 @@ from airflow_handoff.server.exchanges import BufferedResponse, buffer_response, 
 from airflow_handoff.server.known_dags import KNOWN_DAGS
 from airflow_handoff.server.middleware.guarded_call import GuardedCall
 from airflow_handoff.server.services.lists import approval_keys
-from airflow_handoff.server.services.tasks import decisions
+from airflow_handoff.server.services.tasks import decisions, programs
 
 if TYPE_CHECKING:
     from uuid import UUID
@@ -122,7 +122,7 @@ class _Guard(GuardedCall):
         """Return why the user may not mark a task instance as successful, or ``None``."""
         kind = self._get_task_kind(ti)
         # The start check detects a summary or loop gate that is marked before it has started.
-        is_guarded = kind == "decision" or (kind and ti.pid is not None) or approval_keys.is_handoff_task(ti)
+        is_guarded = kind == "decision" or (kind and ti.pid is not None) or _is_request(ti)
         if not is_guarded or self.is_op(ti.dag_id):
             return None
         return (
@@ -139,7 +139,7 @@ class _Guard(GuardedCall):
             return self._build_entry(ti, entries.BranchMarked(state=ti.state))
         if ti.state == "skipped":
             return self._build_entry(ti, entries.MarkedSkipped()) if self._get_task_kind(ti) else None
-        if not approval_keys.is_handoff_task(ti):
+        if not _is_request(ti):
             return None
         from airflow_handoff.server.services.audit import recording
 
@@ -164,6 +164,10 @@ class _Guard(GuardedCall):
         if graph and ti.task_id in graph.nodes:
             return graph.nodes[ti.task_id].kind
         return None
+
+
+def _is_request(ti: Any) -> bool:
+    return approval_keys.is_handoff_task(ti) or programs.is_asking_program(ti)
 
 
 async def _remove_denied_runs(
