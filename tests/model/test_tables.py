@@ -16,6 +16,7 @@ from airflow.utils.session import create_session
 from dev import invoices
 from dev.invoices import PaymentRun
 from sqlalchemy import delete, text
+from tests.model.exports import export_sheets, read_changes, read_record_page
 from tests.model.reviews import INVOICES, Review, link, payments, released
 
 from airflow_handoff.compat import secrets
@@ -122,7 +123,6 @@ def test_the_server_refuses_unknown_rows_and_read_only_columns(airflow):
         ({"row_changes": {"INV-4100": 5}}, "an object of new values"),
         ({"row_changes": []}, "must be an object"),
         ({"excluded_rows": {"INV-4100": " "}}, "a reason"),
-        ({"excluded_rows": {f"INV-410{n}": "No" for n in range(3)}}, "all rows are excluded"),
         ({"invoices": []}, "unknown field"),
     ):
         response = run.send("ada", **data)
@@ -295,3 +295,15 @@ def test_an_approve_link_can_reject_but_not_the_reverse(airflow):
     assert page.press("Reject").status == 403
     run.open(None, link(run, "ada", "Approve")).press("Reject")
     assert run.state("pay") == "skipped"
+
+
+def test_every_row_can_be_excluded(airflow):
+    """The record and the export list the exclusions."""
+    run = payments(airflow, 3)
+    summary = run.open("ada").enter("reason", "All wrong").press("Exclude 3").press("Approve")
+    summary.press("Approve 0 rows")
+    assert released(run) == {}
+    assert "Released 0 of 3 rows" in run.open("ada").text
+    assert "All wrong" in read_record_page(run)
+    changes = read_changes(export_sheets(run), "Row", "Change")
+    assert set(changes) == {(f"INV-410{number}", "excluded") for number in range(3)}

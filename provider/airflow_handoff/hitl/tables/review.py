@@ -218,8 +218,6 @@ class Review:
         for key, reason in submitted.excluded.items():
             if problem := self._find_exclusion_problem(key, reason):
                 errors.append(f"row {shorten_text(key, limit=100)!r}: {problem}.")
-        if submitted.excluded and not self.list_released_keys(submitted):
-            errors.append("all rows are excluded. Reject the request instead.")
         excluded = {key: str(reason).strip() for key, reason in submitted.excluded.items()}
         return Patch(changes, excluded), list(dict.fromkeys(errors))
 

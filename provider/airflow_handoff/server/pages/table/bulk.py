@@ -107,8 +107,6 @@ class BulkEditor:
         keys = filter_excludable_keys(review, self.patch, keys)
         if not keys:
             raise BulkActionError("None of these rows can be excluded.")
-        if not review.list_released_keys(Patch({}, {**self.patch.excluded, **dict.fromkeys(keys, reason)})):
-            raise BulkActionError("This would exclude all rows. Reject the request instead.")
         self._check_size(
             keys,
             lambda key: (

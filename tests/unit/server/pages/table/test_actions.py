@@ -46,7 +46,6 @@ def test_an_invalid_action_names_the_column_and_keeps_the_draft(open_request):
         ("New value of Amount", "12oo", "Set Amount", "Amount: Enter a number"),
         ("New value of Amount", "", "Set Amount", "Amount: Enter a value"),
         ("reason", " ", "Exclude 3", "Enter a reason"),
-        ("reason", "All wrong", "Exclude 3", "Reject the request instead"),
     ):
         page = page.enter(control, value).press(button)
         assert (page.status, message in page.text, page.control(control)["value"]) == (400, True, value)
