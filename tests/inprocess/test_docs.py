@@ -227,7 +227,7 @@ def test_automatic_approval_example(human, tmp_path):
 def test_llm_review_example(human: Human, tmp_path: Path) -> None:
     """The edited draft is sent."""
     pytest.importorskip("pydantic_ai")
-    (path := tmp_path / "reply.py").write_text(dags_of("hitl/ai-agents.md")[0])
+    (path := tmp_path / "reply.py").write_text(dags_of("hitl/request-changes.md")[0])
     human.will("reply", "Approve", by="ada", form={"value": "Refunded."})
     human.will("reply", "Approve", by="bob")
     assert human.run(path).xcom("send") == "Refunded."
@@ -248,3 +248,17 @@ def test_r_recipe_returns_a_table_unchanged(tmp_path: Path, human: Human) -> Non
     assert [str(row["amount"]) for row in returned] == [str(row["amount"]) for row in sent]
     assert days == [row["due"] and (date(2026, 12, 31) - row["due"]).days for row in sent]
     assert done.xcom("remind") == sum(1 for count in days if count and count > 330) - 1
+
+
+@pytest.mark.parametrize(
+    ("rows", "option", "state"),
+    [(900, "Approve", "success"), (900, "Reject", "skipped"), (1000, None, "success")],
+)
+def test_override_of_a_failed_check(
+    human: Human, tmp_path: Path, rows: int, option: str | None, state: str
+) -> None:
+    """A check that passes asks nobody."""
+    (path := tmp_path / "override.py").write_text(files_of("hitl/operators.md")["override.py"])
+    if option:
+        human.will("override", option, comment="A public holiday.")
+    assert human.run(path, conf={"rows": rows}).states["publish"] == state

@@ -108,6 +108,8 @@ class OpenRequest:
             if needs_all or (task.trigger_rule in NEED_ONE_SUCCESS and len(task.parents) == 1):
                 path += [nodes[name] for name in task.parents if name not in self._states]
                 self._states.update(dict.fromkeys(task.parents, SUCCESS))
+        for task in path:
+            self._states = self._find_unsuccessful_tasks(task) | self._states
         path_ids = {task.task_id for task in path}
         for task in filter(picks_paths, path[1:]):
             chosen_ids = task.children & path_ids
@@ -119,6 +121,24 @@ class OpenRequest:
                     self._assume_skipped(task, name)
                 else:
                     self._skippers.setdefault(name, []).append(task.task_id)
+
+    def _find_unsuccessful_tasks(self, task: Node) -> dict[str, States]:
+        """Return the states of the tasks that cannot have succeeded, given that *task* has started."""
+        failures = FAILED | trigger_rules.UPSTREAM_FAILED
+        if task.trigger_rule == "all_skipped":
+            return dict.fromkeys(task.parents, SKIPPED)
+        if task.trigger_rule == "all_failed":
+            return dict.fromkeys(task.parents, failures)
+        if task.trigger_rule != "one_failed" or not task.parents:
+            return {}
+        stopped_ids = set(self.graph.nodes) - self._downstream_ids
+        for name in task.parents:  # Any of them may be the one that has failed.
+            stopped_ids &= trigger_rules.find_stopped_tasks(self.graph, {name: failures})
+        return {
+            name: failures if name in task.parents else ANY_STATE - SUCCESS
+            for name in stopped_ids
+            if not self.graph.nodes[name].is_mapped  # Its other instances may have succeeded.
+        }
 
     def _assume_skipped(self, branch: Node, skipped_id: str) -> None:
         self._states[skipped_id] = SKIPPED
