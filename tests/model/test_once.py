@@ -180,3 +180,29 @@ def test_any_result_is_stored_in_some_form(airflow):
     assert (run.state(), calls) == ("success", list(range(6)))
     assert results == [results[0]] * 3
     assert (results[0][0]["id"], results[0][5]) == (17, build_awkward_results()[5])
+
+
+@pytest.mark.compat
+def test_retry_does_not_give_the_answer_of_a_finished_once_to_the_next(airflow):
+    run = Run(airflow, APPROVAL)
+    choices = []
+
+    def refund():
+        choices.append(ask("Refund?", options=["Approve", "Reject"]).choice)
+
+    with DAG(run.dag_id) as dag:
+
+        @task.asking(task_id="ask", retries=2, retry_delay=timedelta(0), strict=True)
+        def settle(ti):
+            for number in (1, 2, 3):
+                if number > ti.try_number:
+                    raise ConnectionError
+                once(f"order {number}", refund)
+
+        settle()
+    run.replace_dag(dag)
+    run.advance()
+    for option in ("Approve", "Reject", "Approve"):
+        assert run.answer("ada", option).status_code == 200
+        run.advance()
+    assert (run.state(), choices) == ("success", ["Approve", "Reject", "Approve"])

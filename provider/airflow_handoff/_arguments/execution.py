@@ -23,6 +23,7 @@ class Execution:
     :param skips_tasks: Whether a decision skips tasks. It does not if a subclass bypasses
         ``execute_complete`` of the approval or branch class, as with the standard operators.
     :param has_outcome: Whether a request has been decided.
+    :param records: The XComs about that decision which are pushed only if a downstream task takes them.
     """
 
     empty_arguments: frozenset[str] = frozenset()
@@ -32,3 +33,4 @@ class Execution:
     replayed_arguments: RequestArguments | None = None
     skips_tasks: bool = False
     has_outcome: bool = False
+    records: Mapping[str, object] | None = None

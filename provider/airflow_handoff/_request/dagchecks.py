@@ -33,13 +33,18 @@ def check_keys_are_unique(task: Operator, keys: Iterable[object], keys_by_task: 
 def list_result_readers(task: Operator) -> list[str]:
     """Return the tasks that take the return value of *task* as an argument."""
     return sorted(
-        child.task_id
-        for child in task.downstream_list
-        if any(
-            source.task_id == task.task_id and key == "return_value"
-            for source, key in _list_xcom_inputs(child)
-        )
+        child.task_id for child in task.downstream_list if "return_value" in _find_keys(task, child)
     )
+
+
+def find_read_keys(task: Operator) -> set[str]:
+    """Return the XComs of *task* that other tasks take as arguments, apart from its return value."""
+    children = task.downstream_list if task.downstream_task_ids else ()
+    return {key for child in children for key in _find_keys(task, child)} - {"return_value"}
+
+
+def _find_keys(task: Operator, reader: Operator) -> set[str]:
+    return {key for source, key in _list_xcom_inputs(reader) if source.task_id == task.task_id}
 
 
 def _list_xcom_inputs(task: Operator) -> list[tuple[Operator, str]]:

@@ -106,13 +106,17 @@ def build_automatic_answer(state: RequestState, option: str) -> Answer:
     return Answer(chosen_options=(option,), params_input=values, responded_at=datetime.now(timezone.utc))
 
 
+def list_final_votes(state: RequestState, answer: Answer | None) -> Sequence[Vote]:
+    """Return the votes that have decided. Without a policy, a user's answer is the only one."""
+    if state.votes or answer is None or answer.respondent is None:
+        return state.votes
+    return [Vote.model_construct(**dict(answer))]
+
+
 def list_voters(state: RequestState, answer: Answer | None) -> list[dict[str, Any]]:
     """Return the user, options and time of each answer that counted, for the audit log."""
-    answers: Sequence[Answer] = state.votes
-    if not answers and answer is not None:
-        answers = [answer]
     voters = []
-    for vote in answers:
+    for vote in list_final_votes(state, answer):
         if vote.respondent is None:
             continue
         voter = {
@@ -120,7 +124,7 @@ def list_voters(state: RequestState, answer: Answer | None) -> list[dict[str, An
             "options": list(vote.chosen_options),
             "at": vote.responded_at.isoformat() if vote.responded_at else None,
         }
-        if isinstance(vote, Vote) and vote.stands_in_for:
+        if vote.stands_in_for:
             voter["stands_in_for"] = vote.stands_in_for.name
         voters.append(voter)
     return voters

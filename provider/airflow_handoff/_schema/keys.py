@@ -67,6 +67,8 @@ class XCom:
     VOTES = "votes"
     #: The digest of the question that these votes are for.
     VOTED_ON = "handoff_voted_on"
+    #: The keys of the result that downstream tasks take, and whose value is ``None``.
+    NULL_KEYS = "handoff_null_keys"
     INVALID_ANSWERS = "handoff_refused"
     #: The shared downstream tasks that one map index votes to skip.
     SKIP_VOTES = "handoff_skip"
@@ -125,6 +127,7 @@ _BACKEND_XCOM_KEYS = (
     XCom.PENDING_RESULT,
     XCom.BEFORE,
     XCom.VOTES,
+    XCom.NULL_KEYS,
     XCom.INVALID_ANSWERS,
     XCom.SKIP_VOTES,
 )

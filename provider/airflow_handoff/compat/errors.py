@@ -11,6 +11,7 @@ try:
         AirflowSkipException,
         DownstreamTasksSkipped,
         TaskDeferred,
+        XComNotFound,
     )
 except ImportError:  # Airflow 3.1
     from airflow.exceptions import (  # type: ignore[attr-defined,no-redef]
@@ -21,6 +22,7 @@ except ImportError:  # Airflow 3.1
         AirflowSkipException,
         DownstreamTasksSkipped,
         TaskDeferred,
+        XComNotFound,
     )
 
 from airflow.exceptions import AirflowProviderDeprecationWarning
@@ -34,4 +36,5 @@ __all__ = [
     "AirflowSkipException",
     "DownstreamTasksSkipped",
     "TaskDeferred",
+    "XComNotFound",
 ]

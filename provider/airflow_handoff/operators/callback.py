@@ -177,6 +177,9 @@ class ExternalCallbackOperator(HITLOperator):
 
     def execute(self, context: Context) -> Any:
         """Consume an early callback, or create the request and suspend the task."""
+        return self._publish_result(context, self._begin_request(context))
+
+    def _begin_request(self, context: Context) -> Any:
         runner = self._create_runner(context)
         state = self._create_state(runner)
         runner.fail_if_withdrawn(state)

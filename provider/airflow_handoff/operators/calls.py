@@ -13,7 +13,8 @@ def refuse_calls_in_tasks(decorator: Any) -> Any:
     """Return the decorated function. Without this, a call would return a reference that is always true."""
 
     def call(self: Any, /, *args: Any, **kwargs: Any) -> Any:
-        return _require_dag(self, base.__call__(self, *args, **kwargs))
+        result = _require_dag(self, base.__call__(self, *args, **kwargs))
+        return result.operator.output  # Airflow's own reference cannot read a key whose value is None.
 
     def expand(self: Any, /, *args: Any, **kwargs: Any) -> Any:
         return _require_dag(self, base._expand(self, *args, **kwargs))

@@ -42,6 +42,7 @@ from airflow_handoff.hitl.replay import Progress, QuestionRecord
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import Refused
 from airflow_handoff.operators.hitl import ApprovalPolicy, HITLOperator, HumanTimeout
+from airflow_handoff.operators.outputs import WITHHOLD_ARGUMENT
 from airflow_handoff.operators.taskflow import (
     Computed,
     FunctionOperator,
@@ -262,11 +263,12 @@ class Conversation:
                 "own name, or pass strict=False in a loop that repeats one question.",
             )
             raise self.failure
-        if identity_change := replay.describe_identity_change(recorded, current):
-            raise QuestionsChanged(self.position, identity_change)
-        if content_change and strict:
-            self.failure = QuestionsChanged(self.position, content_change)
+        identity_change = replay.describe_identity_change(recorded, current)
+        if strict and (change := identity_change or content_change):
+            self.failure = QuestionsChanged(self.position, change)
             raise self.failure
+        if identity_change:
+            raise QuestionsChanged(self.position, identity_change)
         if content_change and strict is None and not recorded.get("is_change_reported"):
             self._report_change(content_change)
             recorded["is_change_reported"] = True
@@ -591,7 +593,9 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
                 '@task.asking does not support "approve_if" or on_timeout="default". Give ask() defaults.'
             )
         self.strict = strict
+        withholds_keys = kwargs.pop(WITHHOLD_ARGUMENT, False)
         super().__init__(python_callable=python_callable, options=Computed(), **kwargs)
+        self._withholds_keys = withholds_keys
 
     def execute(self, context: Context) -> Any:
         """Run the function until it returns or reaches an unanswered question."""
@@ -602,9 +606,8 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
             state = self._build_placeholder_state(runner)
             runner.fail_if_withdrawn(state)
             replies = assess_past_events(runner.past_events, state).replies
-        return self._run_conversation(
-            Conversation(self, runner, answered=[], unused_replies=UnusedReplies(runner, replies))
-        )
+        conversation = Conversation(self, runner, answered=[], unused_replies=UnusedReplies(runner, replies))
+        return self._publish_result(context, self._run_conversation(conversation))
 
     def _build_placeholder_state(self, runner: RequestRunner) -> RequestState:
         """Describe the task for an outcome that belongs to none of its questions."""

@@ -50,8 +50,9 @@ from airflow_handoff._request.errors import (
 )
 from airflow_handoff._schema import keys
 from airflow_handoff.compat import comms, standard
-from airflow_handoff.compat.errors import AirflowProviderDeprecationWarning
+from airflow_handoff.compat.errors import AirflowProviderDeprecationWarning, DownstreamTasksSkipped
 from airflow_handoff.compat.params import list_inherited_params
+from airflow_handoff.compat.references import ResultReference
 from airflow_handoff.compat.structure import ParamsDict, add_partial_validation
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import task_rules
@@ -65,7 +66,7 @@ from airflow_handoff.hitl.policy_fields import (
     OnTimeout,
 )
 from airflow_handoff.hitl.question_parts import COMMENT, FormField
-from airflow_handoff.operators import branches
+from airflow_handoff.operators import branches, outputs
 from airflow_handoff.operators.pagelink import AnswerPageLink
 from airflow_handoff.operators.summary import ApprovalSummaryOperator, drop_summarized_tasks
 
@@ -207,6 +208,11 @@ class HITLOperator(attributes.BaseHITLOperator):
     def _handoff_rules(self) -> str:
         return record.build_record(self).serialize()
 
+    @property
+    def output(self) -> ResultReference:
+        """The result, as an argument for other tasks. ``output["key"]`` is one of its keys."""
+        return ResultReference(self)
+
     def __new__(cls, *args: Any, **kwargs: Any) -> Self:  # noqa: D102
         # This has no docstring, because editors would show it instead of the class's. Pyright checks the
         # arguments of a subclass only if this returns Self. The standard operators may be imported by now.
@@ -266,6 +272,7 @@ class HITLOperator(attributes.BaseHITLOperator):
         with spelling.suggest_arguments(type(self), kwargs):
             super().__init__(**kwargs)
         self._default_arg_names = tuple(kwargs.get("default_args") or ())
+        self._withholds_keys = outputs.is_turned_off(kwargs)
         # Until they are rendered, these can also be templates or the results of upstream tasks.
         self.subject = cast("str", subject)
         self.body = cast("str | None", body)
@@ -543,8 +550,24 @@ class HITLOperator(attributes.BaseHITLOperator):
         return add_shown_values(self._build_row_params(), state)
 
     def _finish_request(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
-        self._update_execution(has_outcome=True)
-        self._route_downstream(context, state, answer, value)
+        self._update_execution(has_outcome=True, records=self._build_records(state, answer))
+        try:
+            self._route_downstream(context, state, answer, value)
+        except (DownstreamTasksSkipped, HumanRejected):
+            if self.kind != "callback":  # It does not pass on a rejected payload.
+                self._publish_result(context, value)
+            raise
+
+    def _build_records(self, state: RequestState, answer: Answer) -> dict[str, Any]:
+        """Return the XComs that describe a decision, in case the request has not pushed them."""
+        from airflow_handoff._request import outcomes
+
+        return {keys.XCom.VOTES: outcomes.serialize_votes(outcomes.list_final_votes(state, answer))}
+
+    def _publish_result(self, context: Context, result: Any) -> Any:
+        """Push the keys that downstream tasks take as arguments, and return *result*."""
+        outputs.push_read_keys(self, context, result, self._execution.records or {})
+        return result
 
     def _replay_answer(self, runner: RequestRunner, state: RequestState, event: dict[str, Any]) -> Any:
         self._update_execution(resumed_state=state, replayed_arguments=runner.arguments)
@@ -561,7 +584,7 @@ class HITLOperator(attributes.BaseHITLOperator):
         """Send notifications, open the request and suspend the task."""
         self._update_execution(replayed_arguments=None)
         with self._allow_skipping():
-            return self._create_runner(context).begin()
+            return self._publish_result(context, self._create_runner(context).begin())
 
     def resume_execution(self, next_method: str, next_kwargs: dict[str, Any] | None, context: Context) -> Any:
         """Resume the task. If Airflow could not deliver the answer, reopen the request."""
@@ -580,7 +603,7 @@ class HITLOperator(attributes.BaseHITLOperator):
         self._update_execution(resumed_state=RequestState.from_kwargs(next_kwargs))
         if next_method == "execute_complete" and self._is_timer_for_override(kwargs.get("event")):
             kwargs["event"] = self._screen_timer(context, **kwargs)
-        return super().resume_execution(next_method, kwargs, context)
+        return self._publish_result(context, super().resume_execution(next_method, kwargs, context))
 
     def _is_timer_for_override(self, event: object) -> bool:
         is_timer = isinstance(event, dict) and event.get("error_type") == "timeout"

@@ -12,6 +12,7 @@ from airflow_handoff._request import arguments, dagchecks
 from airflow_handoff._request.errors import HumanRejected
 from airflow_handoff.compat import comms, standard
 from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.operators import outputs
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -59,6 +60,7 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
         kwargs.setdefault("trigger_rule", "all_done")
         super().__init__(**kwargs)
         self.of = [of] if isinstance(of, str) else list(of or ())
+        self._withholds_keys = outputs.is_turned_off(kwargs)
         self.require = require
         self.on_reject = on_reject
         enforcement.inherit_arguments(self)
@@ -110,6 +112,7 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
             "outcome": "approved" if is_approved else "rejected",
         }
         self.log.info("%d of %d approved, %d rejected: %s.", approved, total, rejected, result["outcome"])
+        outputs.push_read_keys(self, context, result, records={})
         if is_approved:
             return result
         if self.on_reject == "fail":

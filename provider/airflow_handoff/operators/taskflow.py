@@ -30,7 +30,7 @@ from airflow_handoff._request import arguments, dagchecks
 from airflow_handoff._request.coroutines import await_result
 from airflow_handoff._request.expansion import build_index_matcher
 from airflow_handoff._request.function_arguments import select_context_values
-from airflow_handoff._results import held, modelform
+from airflow_handoff._results import held, modelform, outputs
 from airflow_handoff._results.form_models import FilledForm
 from airflow_handoff._results.held import HeldResult, ResultChanged, StoredProposal
 from airflow_handoff._results.options import ResultOptions
@@ -59,6 +59,7 @@ from airflow_handoff.operators.hitl import (
     HITLEntryOperator,
     HITLOperator,
 )
+from airflow_handoff.operators.outputs import WITHHOLD_ARGUMENT
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -177,13 +178,16 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
         set_fallback_argument(kwargs, "subject", derive_subject(python_callable))
         if self.needs_options:
             set_fallback_argument(kwargs, "options", Computed())
+        withholds_keys = kwargs.pop(WITHHOLD_ARGUMENT, False)
         super().__init__(python_callable=python_callable, **kwargs)
+        self._withholds_keys = withholds_keys
 
     @classmethod
     def _register_models(cls, function: Callable[..., Any], operator_args: Mapping[str, Any]) -> None:
         """Allow downstream tasks to deserialize the models that a task with these arguments returns."""
         if modelform.is_model(form := operator_args.get("form")):
             modelform.register_model(form)
+            outputs.register_field_classes(form)
 
     def _create_state(self, runner: RequestRunner, *, is_new_request: bool = False) -> RequestState:
         value = call_decorated_function(self, runner.context)
@@ -352,6 +356,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         if modelform.is_model(hint := resolve_return_annotation(function)):
             modelform.register_model(hint)
         modelform.register_row_classes(hint)
+        outputs.register_field_classes(hint)
 
     def _check_attributes(self) -> None:
         super()._check_attributes()
@@ -519,6 +524,12 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
                 "result would be released. Return airflow_handoff.decorators.Question(result=...)."
             )
 
+    def _build_records(self, state: RequestState, answer: Answer) -> dict[str, Any]:
+        records = super()._build_records(state, answer)
+        if self.APPROVE in answer.chosen_options:  # An empty result has no table that pushes these.
+            records |= {DIFF_KEY: {}, EXCLUDED_KEY: []}
+        return records
+
     def _recompute_and_reopen(
         self, runner: RequestRunner, state: RequestState, answer: Answer, reason: str
     ) -> NoReturn:
@@ -594,6 +605,8 @@ def create_decorator(
     has_form_and_params = arguments.get("form") is not None and arguments.get("params")
     if has_form_and_params and issubclass(operator_class, FunctionOperator):
         raise InvalidQuestion(_FORM_AND_PARAMS_ERROR)
+    if arguments.get("multiple_outputs") is False:
+        arguments = {**arguments, WITHHOLD_ARGUMENT: True}
     task_decorator: Any = task_decorator_factory(
         python_callable=function, decorated_operator_class=operator_class, **arguments
     )
