@@ -10,6 +10,7 @@ import pytest
 from pydantic import BaseModel, RootModel
 from tests.unit.results.approvals import Approval
 
+from airflow_handoff._results import modelform, values
 from airflow_handoff._results.modelform import to_form_value
 from airflow_handoff._results.values import to_jsonable
 
@@ -46,3 +47,15 @@ def test_another_order_of_a_set_is_no_correction(driver):
     assert json.loads(approval.state.result.value)["tags"] == LABELS
     approval.approve(title="Shade", tags=LABELS[::-1])
     assert approval.xcom("diff") == {"title": {"before": "Lamp", "after": "Shade"}}
+
+
+def test_a_table_that_was_stored_with_unsorted_sets_can_be_corrected(driver, monkeypatch):
+    """An earlier release has opened the request."""
+    rows = [{"id": key, "amount": 1, "shops": {16, 2, 100}, "tags": set(LABELS)} for key in "AB"]
+    with monkeypatch.context() as patch:
+        for module in (modelform, values):
+            patch.setattr(module, "sort_sets", lambda json_value, value: json_value)
+        approval = Approval(driver, rows, row_key="id", edit=["amount"])
+    approval.approve(row_changes={"A": {"amount": 2}})
+    assert approval.released == [{**rows[0], "amount": 2}, rows[1]]
+    assert "shops" not in str(approval.xcom("diff"))
