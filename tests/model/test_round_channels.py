@@ -157,3 +157,10 @@ def test_a_readers_download_has_no_secret_that_was_typed_into_a_cell(airflow):
     download = run.open("rita").press("Download all rows").response
     assert download.text.splitlines()[1].startswith("A,***")
     assert "typed-2" not in download.text
+
+
+@pytest.mark.full
+def test_whole_drafts_are_selected_from_a_list(airflow):
+    drafts = [f"Draft {number}. {'We are sorry. ' * 8}" for number in range(3)]
+    run = Payments(airflow, lambda: HITLOperator(task_id="review", subject="Which?", options=drafts))
+    assert [one["value"] for one in open_operator_page(run).controls if one.get("type") == "radio"] == drafts

@@ -101,5 +101,10 @@ def test_long_keys_wrap_and_long_options_read_like_text(review):
         assert browser.find(".grid tbody th").rect["width"] < 400
         open_page(browser, review, "alice", "choice")
         keep(browser, "rounds-options")
-        read_style = browser.find("button[name=option]").value_of_css_property
+        read_style = browser.find("#options span").value_of_css_property
         assert (read_style("font-weight"), read_style("text-align")) == ("400", "start")
+
+        browser.find("#options span").click()
+        browser.run("window.isPrevious = true; document.querySelector('.actions button').click()")
+        arrive(browser, "Timeline")
+    review.stack.wait_tasks(review.dag_id, review.run_id, {"choice": "success"}, timeout=300)

@@ -22,6 +22,7 @@ from airflow_handoff.hitl.presentation import deadlines
 from airflow_handoff.hitl.presentation.description import Description
 from airflow_handoff.hitl.presentation.next_steps import Part, describe_forecasts
 from airflow_handoff.hitl.presentation.status import Status
+from airflow_handoff.hitl.presentation.text_changes import MAX_SHORT_CHARS
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.hitl.verdict import Counted
 from airflow_handoff.server.errors import ApiError
@@ -320,7 +321,7 @@ def _build_pending_content(
     )
     if question.multiple and allowed_options is None:
         option_widget = "checkbox"
-    elif len(offered_options) <= MAX_BUTTONS:
+    elif _fit_on_buttons(offered_options):
         option_widget = "buttons"
     else:
         option_widget = "radio"
@@ -348,6 +349,13 @@ def _build_pending_content(
         "comment_box": choose_comment_box(question, state, row_fields),
         "comment_need": _describe_comment_rule(request),
     }
+
+
+def _fit_on_buttons(options: Sequence[str]) -> bool:
+    """Return whether to show options as buttons. Whole texts are easier to read and compare in a list."""
+    if len(options) == 1:
+        return True
+    return len(options) <= MAX_BUTTONS and all(len(option) <= MAX_SHORT_CHARS for option in options)
 
 
 def _has_single_input_and_button(page: dict[str, Any]) -> bool:
