@@ -14,8 +14,10 @@ SCAN = ROOT / "example_dags/scans/INV-7718.png"
 
 @pytest.fixture
 def wide_browser(browser):
-    if browser.name == "chromium":  # The others start at this width.
+    if browser.name == "chromium":
         browser.resize(1400, 900)
+    else:
+        browser.driver.set_window_size(1400, 900)
     return browser
 
 

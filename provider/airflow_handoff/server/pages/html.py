@@ -29,7 +29,7 @@ from airflow_handoff.server.pages.run_names import format_run_name
 
 #: Nothing from other hosts, no inline scripts, and no frames outside of Airflow.
 CONTENT_SECURITY_POLICY = (
-    "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self' data:; form-action 'self'; "
+    "default-src 'none'; style-src {styles}; script-src 'self'; img-src 'self' data:; form-action 'self'; "
     "media-src 'self'; object-src 'self'; frame-src 'self'; "  # Chromium shows a PDF in a frame.
     "connect-src 'self'; base-uri 'none'; frame-ancestors {ancestors}"
 )
@@ -110,9 +110,11 @@ class SecurityHeaders:
         """Handle an ASGI connection."""
         is_link_page = scope["path"].endswith("/link")
         ancestors = "'none'" if is_link_page else "'self'"
+        # The viewers that browsers put around a PDF or an image have inline styles.
+        styles = "'self' 'unsafe-inline'" if scope["path"].endswith("/file") else "'self'"
         is_static = "/static/" in scope["path"]
         headers = {
-            "content-security-policy": CONTENT_SECURITY_POLICY.format(ancestors=ancestors),
+            "content-security-policy": CONTENT_SECURITY_POLICY.format(ancestors=ancestors, styles=styles),
             "referrer-policy": "no-referrer",
             "x-content-type-options": "nosniff",
             "x-frame-options": "DENY" if is_link_page else "SAMEORIGIN",
