@@ -18,7 +18,7 @@ from tests.tiers import mark_full
 
 from airflow_handoff._airflow import plugin_calls
 from airflow_handoff._results.drafts import Draft
-from airflow_handoff._store import audit_log
+from airflow_handoff._store import audit_log, records
 from airflow_handoff.decorators import Question
 from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.server.services.tasks import drafts
@@ -54,6 +54,11 @@ class Rounds(Review):
     def request_changes(self, user, **data):
         response = self.send(user, "Reject", **data)
         assert response.status_code == 200, response.text
+
+
+def has_stored_draft(run):
+    """Return whether the audit log has a draft. Its text is encoded, so a search would miss it."""
+    return any(row["event"] == "handoff_draft" for row in audit_log.read_raw_entries(run.dag_id, 0, 100))
 
 
 class Reply(BaseModel):
@@ -158,7 +163,6 @@ def test_a_changed_xcom_never_reaches_revise(airflow):
     assert "was changed after it had been shown" in run.open("ada").text
 
 
-@pytest.mark.full
 def test_a_stored_draft_with_another_digest_is_not_used(airflow, monkeypatch, capfd):
     run = Rounds(airflow, revise=lambda context, comment: Question(body=f"{context['task'].body}, again"))
     run.request_changes("ada")
@@ -180,7 +184,8 @@ def refuse_draft(*_):
     "reason",
     [
         "masked values",
-        "attachments",
+        "not strings",
+        "more than 20,000 characters",
         "a new form",
         "too large",
         "no Fernet key",
@@ -191,7 +196,10 @@ def refuse_draft(*_):
 def test_a_draft_that_is_not_kept_is_generated_again(airflow, monkeypatch, configure, capfd, reason):
     builders = {
         "masked values": lambda text: {"text": text, "password": "made-up"},
-        "attachments": lambda text: Question(result=text, attachments={"a.txt": "A"}),
+        "not strings": lambda text: Question(result=text, attachments={"a.txt": b"A"}),
+        "more than 20,000 characters": lambda text: Question(
+            result=text, attachments={"a.txt": "A" * 20_000, "b.txt": "B"}
+        ),
         "a new form": lambda text: Question(result=text, form={"urgent": False}),
     }
     if reason == "too large":
@@ -203,8 +211,7 @@ def test_a_draft_that_is_not_kept_is_generated_again(airflow, monkeypatch, confi
         monkeypatch.setattr(plugin_calls, "record_draft", refuse_draft)
     run = Rounds(airflow, builders.get(reason, str))
     run.request_changes("ada")
-    events = [row["event"] for row in audit_log.read_raw_entries(run.dag_id, 0, 100)]
-    assert ("handoff_draft" in events) == (reason == "decrypt")
+    assert has_stored_draft(run) == (reason == "decrypt")
     if reason == "decrypt":
         other_key = Fernet(Fernet.generate_key())
         monkeypatch.setattr(audit_log, "can_encrypt", lambda: True)
@@ -215,12 +222,53 @@ def test_a_draft_that_is_not_kept_is_generated_again(airflow, monkeypatch, confi
     assert any(reason in line for line in lines if "draft of round 1" in line)
 
 
+@pytest.mark.parametrize(
+    "fields",
+    [{"before": {"password": "made-up"}}, {"attachments": {"mail.txt": "Log in with made-up-in-a-file"}}],
+    ids=["before", "attachment"],
+)
+def test_a_draft_with_a_secret_beside_its_result_is_not_kept(airflow, fields):
+    def build(text):
+        mask_secret("made-up-in-a-file")
+        return Question(result={"text": text}, **fields)
+
+    run = Rounds(airflow, build)
+    assert run.state("review") == "pending"
+    assert not has_stored_draft(run)
+
+
+def test_no_draft_is_stored_without_a_fernet_key_and_snapshots(airflow, monkeypatch, configure, capfd):
+    configure("audit_snapshots", "False")
+    monkeypatch.setattr(audit_log, "get_fernet", lambda: SimpleNamespace(is_encrypted=False))
+    run = Rounds(airflow)
+    assert "not kept, because Airflow has no Fernet key" in "".join(capfd.readouterr())
+    # The API server does not rely on the worker's check.
+    drafts.store_draft(records.read_request(run.dag_id, "R", "review", -1), 1, "Draft 1")
+    assert not has_stored_draft(run)
+
+
+@pytest.mark.parametrize("shape", ["text", *mark_full("table")])
+def test_a_corrected_first_draft_is_restored(airflow, shape):
+    if shape == "text":
+        run = Rounds(airflow, edit=True, required_approvals=2)
+        run.approve("ada", value="Corrected")
+        expected = "Corrected"
+    else:
+        table = {"row_key": "id", "edit": ["text"], "required_approvals": 2}
+        run = Rounds(airflow, lambda text: [{"id": "A", "text": text}], **table)
+        run.approve("ada", row_changes={"A": {"text": "Corrected"}})
+        expected = [{"id": "A", "text": "Corrected"}]
+    run.retry("bob")
+    assert (run.paid, run.calls) == ([expected], 1)
+
+
 @pytest.mark.full
-def test_a_draft_with_a_secret_in_before_is_not_kept(airflow):
-    run = Rounds(airflow, lambda text: Question(result={"text": text}, before={"password": "made-up"}))
-    run.request_changes("ada")
-    assert "Draft 2" in run.open("ada").text
-    assert "handoff_draft" not in [row["event"] for row in audit_log.read_raw_entries(run.dag_id, 0, 100)]
+def test_a_first_draft_that_its_only_approver_has_corrected_is_restored(airflow):
+    run = Rounds(airflow, edit=True)
+    body = {"options": ["Approve"], "data": {"value": "Corrected"}}
+    assert airflow.call("ada", "POST", f"{run.api}/answer/review", json=body).is_success
+    assert airflow.advance(run.dag_id, kill_after=1)
+    assert (run.paid, run.calls) == (["Corrected"], 1)
 
 
 @pytest.mark.parametrize("shape", ["body", *mark_full("fields", "table")])
@@ -243,6 +291,7 @@ def test_revise_gets_the_real_draft_and_its_secret_stays_masked(airflow, shape):
     assert run.paid == [result]
     assert "sftp://pay:***@host" in text
     assert secret not in text + airflow.read_audit_log(run.dag_id)
+    assert not has_stored_draft(run)
 
 
 @pytest.mark.full

@@ -28,6 +28,8 @@ from airflow_handoff.hitl.state import RequestState
 if TYPE_CHECKING:
     from airflow_handoff._request.runner import RequestRunner
 
+_MAX_ATTACHED_CHARS = 20_000
+
 
 class Draft(msgspec.Struct, frozen=True):
     """What the decorated function or ``revise`` has returned.
@@ -58,6 +60,10 @@ class Draft(msgspec.Struct, frozen=True):
 
 class DraftUnavailable(Exception):
     """Raised with the reason why a draft cannot be kept or restored."""
+
+    def __init__(self, reason: str, advice: str = "") -> None:
+        super().__init__(reason)
+        self.advice = advice
 
 
 class RoundDrafts:
@@ -115,6 +121,8 @@ class RoundDrafts:
                 self._round,
                 _explain_error(error),
             )
+            if isinstance(error, DraftUnavailable) and error.advice:
+                self._runner.log.warning("%s", error.advice)
 
     def _fetch_stored_drafts(self) -> plugin_calls.StoredDrafts:
         if self._stored is None:
@@ -125,19 +133,29 @@ class RoundDrafts:
 
 
 def _check_content(state: RequestState, fields: Mapping[str, Any], *, is_complete: bool) -> None:
-    if "attachments" in fields:
-        raise DraftUnavailable("it has attachments")
+    _check_attachments(fields.get("attachments") or {})
     if fields.get("form") and not is_complete:  # Params and classes cannot be serialized.
         raise DraftUnavailable("it has a new form")
     if state.result and state.result.value is None:
         raise DraftUnavailable("its result is too large to be shown")
 
 
+def _check_attachments(attachments: Mapping[str, Any]) -> None:
+    advice = 'Pass such files as the "attachments" of the decorator or operator, which keeps drafts.'
+    if not all(isinstance(content, str) for content in attachments.values()):
+        raise DraftUnavailable("it has attachments that are not strings", advice)
+    if sum(map(len, attachments.values())) > _MAX_ATTACHED_CHARS:
+        raise DraftUnavailable(f"its attachments have more than {_MAX_ATTACHED_CHARS:,} characters", advice)
+
+
 def _has_masked_values(state: RequestState, fields: Mapping[str, Any]) -> bool:
     if has_masked_fields(fields.get("before")):
         return True
     not_secret = state.result.not_secret if state.result else ()
-    for value in fields.values():
+    other_fields = dict(fields)
+    # A file name such as "password-reset.txt" does not make its content a secret.
+    attachments = other_fields.pop("attachments", None) or {}
+    for value in (*other_fields.values(), *attachments, *attachments.values()):
         plain = to_jsonable(value)
         if secrets.redact_in_task(mask_passwords(plain, display.infer_schema([value])), not_secret) != plain:
             return True
@@ -162,5 +180,10 @@ def _decode_draft(content: str | None) -> Draft:
 
 
 def _explain_error(error: Exception) -> str:
-    """The message of another error may quote the draft."""
-    return str(error) if isinstance(error, DraftUnavailable) else f"{type(error).__name__} was raised"
+    """Return a reason that is safe to log.
+
+    Only the type of a foreign error is named, because its message may quote the draft.
+    """
+    if isinstance(error, DraftUnavailable):
+        return str(error)
+    return f"{type(error).__name__} was raised"

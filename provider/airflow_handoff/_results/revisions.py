@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
 from typing import Any, cast
 
 from msgspec.structs import replace
 
 from airflow_handoff._request import opening
+from airflow_handoff._request.function_arguments import bind_arguments
 from airflow_handoff._request.revise_call import call_revise, takes_review
 from airflow_handoff._request.runner import QuestionChange, RequestRunner
 from airflow_handoff._results.drafts import Draft, DraftUnavailable, RoundDrafts
@@ -31,6 +33,22 @@ Fields = Mapping[str, Any]
 _DRAFT_ERRORS = (DraftUnavailable, InvalidQuestion)
 
 
+@dataclass(frozen=True)
+class _StoredChange:
+    """The :class:`QuestionChange` of a stored draft that has no result."""
+
+    fields: Fields
+
+    def said(self) -> dict[str, Any]:
+        return dict(self.fields)
+
+    def changing(self, asked: Question) -> Question:
+        changes = {name: self.fields[name] for name in ("subject", "body") if name in self.fields}
+        if "form" in self.fields:  # Only an empty form is stored.
+            changes["form"] = {}
+        return asked.model_copy(update=changes)
+
+
 class Reviser:
     """Starts the next round of an approval that has no result."""
 
@@ -49,7 +67,8 @@ class Reviser:
         review = None
         if takes_review(runner.policy.callables["revise"]):
             result, edits = self._apply_valid_edits(state, edits)
-            review = Review(result, state.question.filled_in(edits), list_comments(state, verdict.votes))
+            comments = list_comments(state, verdict.votes)
+            review = Review(result, state.question.filled_in(edits), comments, self._bind_arguments())
             verdict = _record_passed_edits(state, verdict, edits)
         shown_result = state.result.value if state.result else None
         masked_body = secrets.redact_in_task(get_description(state))
@@ -57,12 +76,14 @@ class Reviser:
 
         def show_draft(draft: Draft) -> RequestState:
             fields = draft.load_fields()
-            revision = Question(**fields) if draft.is_complete else self._build_change(state, fields)
+            revision = Question(**fields) if draft.is_complete else self._build_change(fields)
             return runner.start_round(state, verdict, revision)
 
         drafts = RoundDrafts(runner, state.round + 1)
-        for draft in drafts.read_drafts() if state.try_number > 1 or runner.past_events else ():
-            if draft.key == key and (restored := self._restore_draft(drafts, draft, show_draft, state)):
+        has_run_before = state.try_number > 1 or bool(runner.past_events)
+        if has_run_before:
+            restored = self._restore_matching_draft(drafts, key, show_draft, state)
+            if restored is not None:
                 return restored
         revision = self._call_revise(state, verdict.vote.comment, review)
         next_round = runner.start_round(state, verdict, revision)
@@ -83,6 +104,22 @@ class Reviser:
             return call_revise(runner.policy.callables["revise"], runner.context, comment, review)
         finally:  # Callbacks and listeners read the attribute too.
             task.body = masked_body
+
+    def _restore_matching_draft(
+        self,
+        drafts: RoundDrafts,
+        key: str,
+        show_draft: Callable[[Draft], RequestState],
+        rejected: RequestState,
+    ) -> RequestState | None:
+        """Return the request with the latest usable draft that answers the same request for changes."""
+        for draft in drafts.read_drafts():
+            if draft.key != key:
+                continue
+            restored = self._restore_draft(drafts, draft, show_draft, rejected)
+            if restored is not None:
+                return restored
+        return None
 
     def _restore_draft(
         self,
@@ -107,12 +144,13 @@ class Reviser:
         """Return the result for ``revise``, and the edits that it has."""
         return None, edits
 
-    def _build_change(self, state: RequestState, fields: Fields) -> object:
+    def _bind_arguments(self) -> Fields:
+        """Return the arguments of the task's function by name."""
+        return {}
+
+    def _build_change(self, fields: Fields) -> QuestionChange:
         """Return a stored partial question as a revision."""
-        changes = {name: fields[name] for name in ("subject", "body") if name in fields}
-        if "form" in fields:  # Only an empty form is stored.
-            changes["form"] = {}
-        return state.question.model_copy(update=changes)
+        return _StoredChange(fields)
 
     def _replace_cursors(self, fields: Fields) -> Fields:
         """Return the fields with the rows of a query, which can be read only once."""
@@ -138,9 +176,12 @@ class ResultReviser(Reviser):
     def start_first_round(
         self, call_function: Callable[[], Fields], build_state: Callable[[Fields], RequestState]
     ) -> RequestState:
-        """Return the request with the first draft. A stored one is used only if a user rejected it."""
+        """Return the request with the first draft.
+
+        A stored one is used only if a user has rejected or corrected it.
+        """
         drafts = RoundDrafts(self._runner, round_number=1)
-        if draft := self._find_rejected_draft(drafts):
+        if draft := self._find_reviewed_draft(drafts):
             restored = self._restore_draft(drafts, draft, lambda draft: build_state(draft.load_fields()))
             if restored is not None:
                 return restored
@@ -151,17 +192,20 @@ class ResultReviser(Reviser):
             drafts.keep_draft(state, self._replace_cursors(fields))
         return state
 
-    def _find_rejected_draft(self, drafts: RoundDrafts) -> Draft | None:
+    def _find_reviewed_draft(self, drafts: RoundDrafts) -> Draft | None:
+        """Return the latest first draft that a user has rejected or corrected."""
         events = [event for event in self._runner.past_events if not event.is_cleared]
-        # A correction changes the digest, so a rejection is matched by its try.
-        rejected_tries = {
+        # A correction changes the digest, so the answers after it are matched by their try.
+        reviewed_tries = {
             event.try_number
             for event in events
-            if event.kind == "answer" and REJECT in event.answer.chosen_options
+            if event.kind == "answer" and (event.is_correction or REJECT in event.answer.chosen_options)
         }
+        if not reviewed_tries:
+            return None
         answered_digests = {event.answer.digest for event in events}
-        for draft in drafts.read_drafts() if rejected_tries else ():
-            if draft.try_number in rejected_tries and draft.digest in answered_digests:
+        for draft in drafts.read_drafts():
+            if draft.try_number in reviewed_tries and draft.digest in answered_digests:
                 return draft
         return None
 
@@ -172,6 +216,35 @@ class ResultReviser(Reviser):
         for secret in self._held_result.recover_secrets(state):
             secrets.mask_in_logs(secret)
         return super().start_next_round(state, verdict)
+
+    def _call_revise(self, state: RequestState, comment: str | None, review: Review | None) -> object:
+        """Call ``revise``, and add the previous body to a new result that has none.
+
+        The body is stored with the draft, so a draft that was shown without one is restored as it was.
+        """
+        revision = super()._call_revise(state, comment, review)
+        if not isinstance(revision, QuestionChange):
+            return revision
+        fields = revision.said()
+        if "body" in fields or "result" not in fields:
+            return revision
+        body = self._find_own_body(state)
+        if body is None or body == self._runner.arguments.body:  # The decorator's body is the default.
+            return revision
+        return self._build_change({**fields, "body": body})
+
+    def _find_own_body(self, state: RequestState) -> str | None:
+        """Return the body that the Dag has provided in addition to the result."""
+        if state.result is None:
+            # In a request of an early release, the body may present the result.
+            has_result = self._held_result.read_stored_result() is not None
+            return None if has_result else state.question.body
+        if not state.result.is_private:
+            return None
+        body = state.question.body or ""
+        if state.result.notice:
+            return body.removeprefix(state.result.notice).removeprefix("\n\n")
+        return body
 
     def _apply_valid_edits(self, state: RequestState, edits: dict[str, Any]) -> tuple[Any, dict[str, Any]]:
         with contextlib.suppress(ValueError):  # Edits may be valid only together.
@@ -186,7 +259,10 @@ class ResultReviser(Reviser):
                 valid_edits[name] = value
         return self._held_result.compute_result(state, valid_edits), valid_edits
 
-    def _build_change(self, state: RequestState, fields: Fields) -> object:
+    def _bind_arguments(self) -> Fields:
+        return bind_arguments(self._runner.task, self._runner.context)
+
+    def _build_change(self, fields: Fields) -> QuestionChange:
         return self._change_class(**fields)
 
     def _replace_cursors(self, fields: Fields) -> Fields:
