@@ -6,6 +6,8 @@ Both API servers use one PostgreSQL database, and take turns. Run ``make venv`` 
 from __future__ import annotations
 
 import contextlib
+import html
+import re
 import statistics
 import sys
 from collections.abc import Iterator, Mapping
@@ -21,6 +23,8 @@ DAGS = Path(__file__).parent / "request_page_dags"
 LIMIT = 1.2
 #: Release 0.9.0 does not compare texts.
 TEXT_LIMIT = 2.0
+#: Against a release that embeds the photo in its page.
+PHOTO_LIMIT = 0.7
 #: About 60 KB.
 REPORT_WORDS = 12_400
 ROUNDS = 7
@@ -38,12 +42,17 @@ def main(checkout: str) -> int:
         texts = {"50_edits": edit_words(report, 50, seed=1), "rewritten": write_report(REPORT_WORDS, seed=2)}
         text_paths = open_corrected_texts(stack, texts)
         paths_without_target = open_corrected_texts(stack, {"2000_edits": edit_words(report, 2000, seed=1)})
+        photo_path = open_photo(stack)
         for name in ("scheduler", "dag-processor"):
             stack.stop(name)
         plain_ratio = compare_pages(stack, baseline, plain_paths)
         text_ratio = compare_pages(stack, baseline, text_paths)
         compare_pages(stack, baseline, paths_without_target)
-    return 0 if plain_ratio <= LIMIT and text_ratio <= TEXT_LIMIT else 1
+        photo_ratio = compare_pages(stack, baseline, {"1.9 MB photo": photo_path})
+        print(f"The photo's page has {len(stack.client().get(photo_path).content):,} bytes.")
+        baseline_page = stack.client().get(baseline[0] + photo_path).raise_for_status()
+    photo_limit = LIMIT if list_image_urls(baseline_page) else PHOTO_LIMIT
+    return 0 if plain_ratio <= LIMIT and text_ratio <= TEXT_LIMIT and photo_ratio <= photo_limit else 1
 
 
 @contextlib.contextmanager
@@ -101,6 +110,18 @@ def open_corrected_texts(stack: Stack, corrections: Mapping[str, str]) -> dict[s
     return paths
 
 
+def open_photo(stack: Stack) -> str:
+    """Return the page of a request with a photo."""
+    stack.trigger("photo", run_id="photo")
+    stack.wait_tasks("photo", "photo", {"review": stack.suspended_state}, timeout=300)
+    return "/handoff/answer?dag_id=photo&run_id=photo&task_id=review"
+
+
+def list_image_urls(page: httpx.Response) -> list[httpx.URL]:
+    """Return the images that a browser would request for a page."""
+    return [page.url.join(html.unescape(path)) for path in re.findall(r'<img src="(/[^"]+)', page.text)]
+
+
 def compare_pages(stack: Stack, baseline: tuple[str, int], paths: Mapping[str, str]) -> float:
     """Print the CPU time of each page, and return the highest ratio."""
     servers = {"baseline": baseline, "current": (stack.url, stack.pids["api-server"])}
@@ -118,12 +139,14 @@ def compare_pages(stack: Stack, baseline: tuple[str, int], paths: Mapping[str, s
 
 
 def measure_page(url: str, pid: int, headers: Mapping[str, str]) -> float:
-    """Return the CPU seconds that a server takes for one page."""
+    """Return the CPU seconds that a server takes for one page and its images."""
     processes = list_process_trees(pid)
     with httpx.Client(headers=headers, trust_env=False, timeout=120) as client:
         started = read_cpu_seconds(processes, include_exited=False)
         for _ in range(PAGES_PER_ROUND):
-            client.get(url).raise_for_status()
+            page = client.get(url).raise_for_status()
+            for image_url in list_image_urls(page):
+                client.get(image_url).raise_for_status()
         return (read_cpu_seconds(processes, include_exited=False) - started) / PAGES_PER_ROUND
 
 
