@@ -273,6 +273,18 @@ def test_support_reply(human: Human) -> None:
     human.will("reply", "Approve", by="bob")
     run = human.run(EXAMPLES / "support_reply.py")
     assert run.xcom("send") == run.asked_by("reply")[-1].body
+    assert b"2*15*3" in run.asked_by("reply")[-1].attachments["complaint.txt"]
 
     human.will("reply", "Reject", comment="This is spam.", final=True)
     assert human.run(EXAMPLES / "support_reply.py").states["send"] == "skipped"
+
+
+@pytest.mark.full
+def test_invoice_extraction(human: Human) -> None:
+    """Only the uncertain invoice is reviewed, beside its own scan."""
+    human.will("extract", "Approve", form={"total": "1284.50"})
+    run = human.run(EXAMPLES / "invoice_extraction.py")
+    (request,) = run.asked
+    assert request.attachments["scan.png"] == (EXAMPLES / "scans/INV-7718.png").read_bytes()
+    booked = [run.xcom("book", map_index=index) for index in range(2)]
+    assert booked == ["416.40 EUR to Holm Office Supplies", "1284.50 EUR to Lindqvist Freight"]
