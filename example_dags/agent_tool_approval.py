@@ -1,4 +1,4 @@
-"""Have two reviewers approve, correct or deny each tool call of an AI agent. Requires pydantic-ai-slim."""
+"""Have a user approve, correct or deny each tool call of an AI agent. Requires pydantic-ai-slim."""
 
 from __future__ import annotations
 
@@ -44,43 +44,23 @@ def run_agent(prompt: str | None, history: list[Any], approvals: dict[str, Any])
 
 
 # [START agent_tool_approval]
-def review(name: str, refund: Refund) -> Refund | None:
-    """Return the arguments that two reviewers approved, or None if one rejects the call."""
-    approvers: set[str] = set()
-    while len(approvers) < 2:
-        answer = ask(
-            "Allow this refund?",
-            name=name,
-            body=f"{len(approvers)} of 2 different reviewers have approved it.",
-            options=["Approve", "Reject"],
-            form=refund,
-        )
-        if answer.choice == "Reject" or answer.respondent is None:
-            return None
-        if answer.form != refund:  # A correction discards the earlier approval.
-            refund, approvers = answer.form, set()
-        approvers.add(answer.respondent.id)
-    return refund
-
-
-@dag(
-    schedule=None,
-    description="Two reviewers approve each tool call of an agent.",
-    tags=["handoff", "example"],
-)
+@dag(schedule=None, description="A user approves each tool call of an agent.", tags=["handoff", "example"])
 def agent_tool_approval() -> None:
-    @task.asking(assigned_users=["ada", "bob", "cleo"], strict=True)
+    @task.asking(assigned_users=["ada", "bob"], comment="optional", strict=True)
     def support() -> str:
         from pydantic_ai import ToolApproved, ToolDenied
 
-        step, state = 0, once("step 0", partial(run_agent, "My parcel arrived damaged.", [], {}))
+        step = 0
+        state = once("step 0", partial(run_agent, "My parcel arrived damaged.", [], {}))
         while state["calls"]:
-            approvals = {}
+            approvals: dict[str, ToolApproved | ToolDenied] = {}
             for call_id, arguments in state["calls"]:
-                refund = review(call_id, Refund(**arguments))
-                approvals[call_id] = (
-                    ToolApproved(override_args=refund.model_dump()) if refund else ToolDenied()
-                )
+                refund = Refund(**arguments)
+                answer = ask("Allow this refund?", name=call_id, options=["Approve", "Reject"], form=refund)
+                if answer.choice == "Approve":
+                    approvals[call_id] = ToolApproved(override_args=answer.form.model_dump())
+                else:
+                    approvals[call_id] = ToolDenied(answer.comment or "The refund was denied.")
             step += 1
             state = once(f"step {step}", partial(run_agent, None, state["history"], approvals))
         return state["output"]

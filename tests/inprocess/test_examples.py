@@ -243,24 +243,20 @@ def test_prices_runtime(human: Human) -> None:
 @pytest.mark.skipif(not HAS_REGIONS, reason="Pydantic AI is installed with the newest Airflow only")
 @pytest.mark.full
 def test_agent_tool_approval(human: Human, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A correction needs two votes of its own, and replays call neither the model nor the tool again."""
+    """The model gets a correction or a comment, and replays call neither it nor the tool again."""
     from pydantic_ai.models.test import TestModel
 
     requests, request = [], TestModel.request
     monkeypatch.setattr(TestModel, "request", lambda *given: requests.append(1) or request(*given))
-    human.will("support", "Approve", by="ada")
     human.will("support", "Approve", by="bob", form={"amount": 900}, refused=True)
     human.will("support", "Approve", by="bob", form={"amount": 40})
-    human.will("support", "Approve", by="bob")  # The same reviewer counts once.
-    human.will("support", "Approve", by="cleo")
     run = human.run(EXAMPLES / "agent_tool_approval.py")
     assert "refunded 40 EUR for order 1" in run.xcom("support")
     assert len(requests) == 2
 
-    human.will("support", "Approve", by="ada")
-    human.will("support", "Reject", by="bob")
+    human.will("support", "Reject", by="bob", comment="Offer a voucher.")
     run = human.run(EXAMPLES / "agent_tool_approval.py")
-    assert (run.state, "denied" in run.xcom("support")) == ("success", True)
+    assert (run.state, "Offer a voucher." in run.xcom("support")) == ("success", True)
     assert "refunded" not in run.xcom("support")
 
 
