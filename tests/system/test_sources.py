@@ -50,7 +50,7 @@ def test_a_corrected_draft_stands_beside_the_complaint(examples, axe):
         browser.reload()
         assert "90" in browser.find(".corrections ins").text
         assert "2*15*3" in browser.find(".pane").text
-        check_page(browser, axe, "draft_and_source", (1280, 780))
+        check_page(browser, axe, "draft_and_source", (1280, 756))
 
 
 def test_extracted_fields_stand_beside_a_legible_scan(examples, axe):
