@@ -209,7 +209,7 @@ class HITLOperator(attributes.BaseHITLOperator):
         return record.build_record(self).serialize()
 
     @property
-    def output(self) -> ResultReference:
+    def output(self) -> Any:
         """The result, as an argument for other tasks. ``output["key"]`` is one of its keys."""
         return ResultReference(self)
 
