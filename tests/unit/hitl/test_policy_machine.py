@@ -173,7 +173,7 @@ class PolicyMachine(RuleBasedStateMachine):
         """An approval meets the total and every group's requirement."""
         if self.end != "Approved":
             return
-        approved = [vote.counts_for for vote in self.state.votes if vote.approved]
+        approved = [vote.stands_in_for or vote.counts_for for vote in self.state.votes if vote.approved]
         assert len({person.id for person in approved}) >= self.asked_by.required_approvals
         places = [group for group in self.asked_by.groups for _ in range(group.required)]
         assert any(
