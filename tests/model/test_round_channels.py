@@ -6,7 +6,7 @@ import itertools
 
 import pytest
 from airflow.sdk.log import mask_secret
-from dev.payments import Payments
+from dev.payments import Payments, pay
 from tests.model.audit_downloads import read_entries
 from tests.model.reviews import Page, Review
 from tests.model.test_texts import TWO_APPROVERS, read_airflow_tab
@@ -159,8 +159,13 @@ def test_a_readers_download_has_no_secret_that_was_typed_into_a_cell(airflow):
     assert "typed-2" not in download.text
 
 
-@pytest.mark.full
 def test_whole_drafts_are_selected_from_a_list(airflow):
-    drafts = [f"Draft {number}. {'We are sorry. ' * 8}" for number in range(3)]
-    run = Payments(airflow, lambda: HITLOperator(task_id="review", subject="Which?", options=drafts))
-    assert [one["value"] for one in open_operator_page(run).controls if one.get("type") == "radio"] == drafts
+    drafts = [f"Draft {number}\n\n{'We are sorry. ' * 8}" for number in range(3)]
+    run = Payments(
+        airflow, lambda: pay(HITLOperator(task_id="review", subject="Which?", options=drafts).output)
+    )
+    page = open_operator_page(run)
+    assert [one["value"] for one in page.controls if one.get("type") == "radio"] == drafts
+    page.enter("option", drafts[0].replace("\n", "\r\n")).enter("option", True).press("Submit")
+    airflow.advance(run.dag_id)
+    assert [answer["chosen_options"] for answer in run.paid] == [drafts[:1]]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qsl
 
@@ -12,6 +13,7 @@ from starlette.requests import Request
 
 from airflow_handoff.hitl.question import FINAL_KEY, REJECT
 from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.pages.request.controls import normalize_newlines
 from airflow_handoff.server.services import signing
 
 if TYPE_CHECKING:
@@ -134,3 +136,9 @@ def _require_serializer() -> itsdangerous.URLSafeTimedSerializer:
     if serializer is None:
         raise ApiError(503, "This page requires [api] secret_key. Set the same value on all API servers.")
     return serializer
+
+
+def read_options(form_data: FormData, offered: Sequence[str]) -> tuple[str, ...]:
+    """Return the chosen options as they were offered. A browser sends every line break as CRLF."""
+    option_by_text = {normalize_newlines(option): option for option in offered}
+    return tuple(option_by_text.get(normalize_newlines(text), text) for text in form_data.getlist("option"))

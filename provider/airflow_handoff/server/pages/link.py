@@ -363,9 +363,8 @@ async def answer_link(request: Request) -> Response:
         return await run_in_threadpool(_render_link_page, request, stored_request, link, form_data=form_data)
     allowed_options = link.get_allowed_options(stored_request)
     try:
-        if allowed_options is not None and form_data.getlist("option") not in (
-            [option] for option in allowed_options
-        ):
+        chosen = list(forms.read_options(form_data, stored_request.question.options))
+        if allowed_options is not None and chosen not in ([option] for option in allowed_options):
             raise ApiError(403, f"This link is for {' or '.join(map(repr, allowed_options))} only.")
         # The signed claims identify the question, not the form's hidden fields.
         expected = ShownQuestion(ti_id=link.claim.ti_id, digest=link.claim.digest)

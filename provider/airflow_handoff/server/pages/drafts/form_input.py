@@ -267,7 +267,7 @@ class FormInput:
     @property
     def options(self) -> tuple[str, ...]:
         """The options that the user has chosen."""
-        return tuple(self.form_data.getlist("option"))
+        return forms.read_options(self.form_data, self.request.question.options)
 
     @property
     def rejects(self) -> bool:

@@ -220,6 +220,13 @@ async def answer_selected_requests(
         for checkbox_value, (request, _) in requests.items()
         if may_answer[request.record.dag_id]
     }
+    offered = [
+        name
+        for request in permitted_requests.values()
+        if request.record.row
+        for name in request.question.options
+    ]
+    option = forms.read_options(form_data, offered)[-1]
     review_reasons = await run_in_threadpool(_find_review_reasons, permitted_requests, user, option)
     service = AnswerService.from_settings()
     semaphore = asyncio.Semaphore(_CONCURRENCY)

@@ -416,7 +416,7 @@ def _build_input_content(
     if not user_input.is_current:
         section["retry"] = None  # After a correction, the user must confirm again.
     elif form_data:
-        section["chosen"] = user_input.form_data.getlist("option")
+        section["chosen"] = user_input.options
     section |= {
         "form": user_input.form,
         "formats": user_input.form.formats,
