@@ -5,7 +5,6 @@ Airflow 3.3+ has a task state store. Older versions use the audit log, through t
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import hashlib
 import inspect
@@ -17,7 +16,7 @@ from typing import Any
 from pydantic_core import to_jsonable_python
 
 from airflow_handoff._airflow import plugin_calls
-from airflow_handoff._request.coroutines import is_event_loop_running
+from airflow_handoff._request.coroutines import await_result, is_event_loop_running
 from airflow_handoff._schema import formats, keys
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.errors import AirflowFailException
@@ -104,7 +103,7 @@ def _run_coroutine(name: str, coroutine: Coroutine[Any, Any, Any]) -> Any:
             f"once({name!r}) cannot run an async function inside another one. Define the @task.asking "
             'function with "def" instead of "async def". once() then runs async functions.'
         )
-    return asyncio.run(coroutine)
+    return await_result(coroutine)
 
 
 def run_once(context: Mapping[str, Any], retries: int | None, name: str, call: Callable[[], Any]) -> Any:

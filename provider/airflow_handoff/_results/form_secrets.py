@@ -16,6 +16,7 @@ from airflow_handoff._results import keys, modelform
 from airflow_handoff.compat import secrets
 from airflow_handoff.compat.params import has_default
 from airflow_handoff.hitl.digest import hash_value
+from airflow_handoff.hitl.masking import mask_passwords
 
 #: What Pydantic writes instead of a secret.
 _ASTERISKS = "**********"
@@ -97,6 +98,6 @@ def hash_public_values(params: Mapping[str, Any]) -> str:
     for name, param in params.items():
         if not isinstance(param, Param):
             values[name] = param
-        elif has_default(param) and param.schema.get("format") != "password":
-            values[name] = param.value
+        elif has_default(param):
+            values[name] = mask_passwords(param.value, param.schema)
     return hash_value(secrets.redact_in_task(values), str)

@@ -58,6 +58,7 @@ FIELD_COMPARISON = Format("comparison with the fields of before", 1)
 #: ``question`` starts with ``subject``, and the text from there to ``responded_at`` is searched.
 AUDIT_ENTRY = Format("audit log entry", 2)
 #: The field ``recovery`` of an answer's or an outcome's entry. Entries of 0.7.0 and earlier have none.
+#: A question inside ``once()`` also has ``once_names``, which earlier releases ignore.
 RECOVERY = Format("recovery record of an audit log entry", 1)
 #: The field ``encrypted`` of an answer's entry, which only an answer with masked values has.
 ENCRYPTED_ANSWER = Format("encrypted values of an answer", 1)

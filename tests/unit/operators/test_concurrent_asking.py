@@ -249,6 +249,7 @@ def test_the_digest_of_form_values_does_not_depend_on_secrets(driver):
 
     def read_digest(order, secret):
         form = {"order": order, "password": secret, "pin": Param(secret, type="string", format="password")}
+        form["pins"] = Param([secret], type="array", items={"format": "password"})
         return AskingRun(driver, lambda: ask("Allow?", form=form)).outcome.kwargs["asked"]["values_digest"]
 
     assert read_digest("A", "1234") == read_digest("A", "5678") != read_digest("B", "1234")

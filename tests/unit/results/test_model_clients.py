@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Annotated
 
+import httpx
 import pytest
 from airflow.sdk import get_current_context
 from pydantic import BaseModel
 from tests.unit.operators.conversations import AskingRun
 from tests.unit.results.approvals import Approval
 
-from airflow_handoff.decorators import Question, ask
+from airflow_handoff.decorators import Question, ask, once
 
 
 class Reply(BaseModel):
@@ -85,3 +88,34 @@ def test_resolvers_and_notifiers_are_awaited(driver, is_async):
         driver, function, assigned_users="group:support", resolver=find_members, notifiers=[notify]
     )
     assert (run.outcome.error, notified) == (None, ["ada"])
+
+
+class KeepAliveHandler(BaseHTTPRequestHandler):
+    """Stands for the API of a model."""
+
+    protocol_version = "HTTP/1.1"
+
+    def do_GET(self):
+        """Reply, and leave the connection open."""
+        self.send_response_only(204)
+        self.end_headers()
+
+
+@pytest.fixture
+def call_model():
+    """An async function whose calls share one client, like one at module level."""
+    with ThreadingHTTPServer(("127.0.0.1", 0), KeepAliveHandler) as server:
+        threading.Thread(target=server.serve_forever, args=[0.01]).start()
+        client = httpx.AsyncClient(base_url=f"http://127.0.0.1:{server.server_port}", trust_env=False)
+
+        async def call(context=None):
+            return (await client.get("/")).is_success
+
+        yield call
+        server.shutdown()
+
+
+def test_async_functions_can_share_a_client(driver, call_model):
+    """Its connections belong to the event loop that has opened them."""
+    assert Approval(driver, call_model, approve_if=call_model).released is True
+    assert AskingRun(driver, lambda: [once(name, call_model) for name in "AB"]).result == [True, True]

@@ -92,6 +92,12 @@ def test_the_fields_of_a_model_arrive_with_their_types(driver, kind):
     assert others == [amount, date(2027, 1, 15), "09:30:00", None, [Address()], MISSING, MISSING]
 
 
+def test_a_dictionary_annotation_keeps_airflows_rules(driver):
+    """Airflow pushes every key, and reads a missing one as a null."""
+    request = review({"path": "a.csv", "note": None}, dict, approve_if=True)
+    assert read_keys(driver, request, "path note paht votes") == ["a.csv", None, None, []]
+
+
 def test_the_field_of_a_dataclass_arrives(driver):
     """It keeps its digits."""
     assert str(*read_keys(driver, review(Total(Decimal("1.50")), Total), "amount")) == "1.50"
