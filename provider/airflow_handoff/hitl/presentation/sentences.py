@@ -5,6 +5,8 @@ from __future__ import annotations
 import functools
 from typing import Any
 
+#: A first sentence is shorter than this.
+_MAX_SEARCHED_CHARS = 2_000
 _CLOSING_MARKS = r"""[\p{Pe}\p{Pf}\p{Pi}"'*_]{0,4}"""
 #: A period after a short word may abbreviate it, as in "Prof. Holm" or "no. A-7".
 _FULL_STOP = r"\.(?<!(?<![\w'\u2019])(?:\p{Lu}\p{Ll}{0,3}|\p{L}{1,2}|\d{1,2})\.)"
@@ -31,4 +33,6 @@ def _compile_pattern() -> Any:
 
 def has_several_sentences(line: str) -> bool:
     """Return whether a line of text has at least two sentences, in any script."""
-    return _compile_pattern().search(line) is not None
+    if line.isascii() and not any(mark in line for mark in ".!?"):
+        return False
+    return _compile_pattern().search(line[:_MAX_SEARCHED_CHARS]) is not None

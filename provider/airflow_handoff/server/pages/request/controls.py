@@ -6,6 +6,7 @@ such as microseconds or the UTC offset, therefore changes only if the user edits
 
 from __future__ import annotations
 
+import functools
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -94,7 +95,11 @@ class Control:
         text = self._format_initial_texts()[0]
         if self.is_comment or "\n" in text:
             return True
-        return self._is_free_text and has_several_sentences(text)
+        return self._is_free_text and self._has_several_sentences
+
+    @functools.cached_property  # Templates read the widget many times.
+    def _has_several_sentences(self) -> bool:
+        return has_several_sentences(self._format_initial_texts()[0])
 
     @property
     def hint(self) -> str:
