@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import re
 
 import pytest
 from airflow.sdk.log import mask_secret
@@ -169,3 +170,47 @@ def test_whole_drafts_are_selected_from_a_list(airflow):
     page.enter("option", drafts[0].replace("\n", "\r\n")).enter("option", True).press("Submit")
     airflow.advance(run.dag_id)
     assert [answer["chosen_options"] for answer in run.paid] == [drafts[:1]]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("channel", ["link", "inbox"])
+def test_an_option_with_a_line_break_can_be_chosen_elsewhere(airflow, channel):
+    options = ["Hello\nKim", "Dear\nKim"]
+    mail = RequestMail(addresses={"ada": "ada@example.org"})
+    arguments = {"options": options, "assigned_users": ["ada"], "signed_links": True, "notifiers": mail}
+    run = Payments(airflow, lambda: pay(HITLOperator(task_id="review", subject="Which?", **arguments).output))
+    if channel == "link":
+        text = airflow.emails[-1].get_body(("plain",)).get_content()
+        url = re.search(r"Hello\s+Kim.*?(/handoff/link\S+)", text, re.DOTALL)[1]
+        page = Page(run, None, airflow.call(None, "GET", url))
+        page.can_press("Hello")["value"] = "Hello\r\nKim"
+        page.press("Hello")
+    else:
+        page = Page(run, "ada", airflow.call("ada", "GET", f"/handoff/inbox?dag={run.dag_id}"))
+        for control in page.controls:
+            control["checked"] = None
+        page.enter("option", "Hello\r\nKim").press("Apply to")
+        airflow.advance(run.dag_id)
+    assert [answer["chosen_options"] for answer in run.paid] == [options[:1]]
+
+
+@pytest.mark.full
+def test_a_correction_whose_author_ends_the_round_is_listed_once(airflow):
+    comments = []
+
+    def revise(context, comment, review):
+        comments.append([one.text for one in review.comments])
+        return Question(result={"amount": 450})
+
+    run = Review(airflow, {"amount": 500}, edit=True, revise=revise, **TWO_APPROVERS)
+    run.approve("ada", amount=300, comment="Lower")
+    run.send("ada", "Reject", comment="Start over")
+    pending = run.open("bob")
+    run.send("bob", "Reject", comment="Again")
+    run.approve("ada")
+    run.approve("bob")
+    assert comments == [["Start over"], ["Start over", "Again"]]
+    assert [entry["comment"] for entry in read_entries(run)] == ["Lower", "Start over", "Again", None, None]
+    for page in (pending, run.open("bob"), open_record(run)):
+        assert (page.text.count("500 → 300"), page.text.count("Lower")) == (1, 1)
+    assert "corrected" not in read_airflow_tab(run)

@@ -59,3 +59,19 @@ def test_a_table_that_was_stored_with_unsorted_sets_can_be_corrected(driver, mon
     approval.approve(row_changes={"A": {"amount": 2}})
     assert approval.released == [{**rows[0], "amount": 2}, rows[1]]
     assert "shops" not in str(approval.xcom("diff"))
+
+
+@pytest.mark.parametrize("edit", [False, True])
+@pytest.mark.parametrize("result", [Ticket(tags=set(LABELS)), {"tags": set(LABELS), "shops": {16, 2, 100}}])
+def test_a_request_that_was_stored_with_unsorted_sets_keeps_its_votes(driver, monkeypatch, result, edit):
+    """An earlier release has counted the first vote."""
+    with monkeypatch.context() as patch:
+        for module in (modelform, values):
+            patch.setattr(module, "sort_sets", lambda json_value, value: json_value)
+        approval = Approval(driver, result, type(result), edit=edit, required_approvals=3)
+        approval.approve("ada")
+    approval.approve("bob")
+    assert [vote.changed for vote in approval.state.votes] == [{}, {}]
+    approval.approve("cleo")
+    assert approval.released == result
+    assert not approval.xcom("diff")
