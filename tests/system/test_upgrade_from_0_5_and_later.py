@@ -14,7 +14,8 @@ from tests.upgrade_fixtures.v0_3_0.record import approve
 from tests.upgrade_fixtures.v0_5_0.record import TABLE_PAGE
 from tests.upgrade_fixtures.v0_7_0.record import decide_invoice, is_reminder_shown, wait_for_question
 from tests.upgrade_fixtures.v0_8_0.record import PASSWORD, answer_question
-from tests.upgrade_fixtures.v0_9_0.record import CORRECTED, build_stack
+from tests.upgrade_fixtures.v0_9_0.record import CORRECTED
+from tests.upgrade_fixtures.v0_10_0.record import build_stack
 
 pytestmark = pytest.mark.journey
 
@@ -22,7 +23,7 @@ pytestmark = pytest.mark.journey
 DECISIONS = {"A": "Approve", "B": "Reject", "C": "Approve"}
 
 
-@pytest.fixture(scope="module", params=["0.9.0", *mark_full("0.8.0", "0.7.0", "0.6.0", "0.5.0")])
+@pytest.fixture(scope="module", params=["0.10.0", *mark_full("0.9.0", "0.8.0", "0.7.0", "0.6.0", "0.5.0")])
 def release(request):
     """The version that recorded the requests. CI has the latest one."""
     return request.param
@@ -39,7 +40,8 @@ def mail_server(release):
 def upgraded(release, mail_server, tmp_path_factory):
     """Airflow with the current code on the recorded database. Only the Dag ``results`` is unpaused."""
     folder = tmp_path_factory.mktemp("upgrade")
-    bundles = FIXTURES / {"0.9.0": "v0_9_0", "0.8.0": "v0_8_0"}.get(release, "v0_7_0") / "bundles"
+    folder_names = {"0.10.0": "v0_10_0", "0.9.0": "v0_9_0", "0.8.0": "v0_8_0"}
+    bundles = FIXTURES / folder_names.get(release, "v0_7_0") / "bundles"
     env = build_smtp_environment(mail_server[0])
     with database(release, folder) as url, build_stack(folder, url, bundles, **env) as stack:
         stack.wait_dag("results")
@@ -199,6 +201,18 @@ def test_second_round_leads_to_a_third(upgraded):
         answer_question(upgraded, "rounds", "revised", "Approve", user=user)
     upgraded.wait_tasks("rounds", "open", {"revised": "success"}, timeout=300)
     assert upgraded.xcom("rounds", "open", "revised").endswith("Thanks.")
+
+
+@pytest.mark.parametrize("task_id", ["retried", *mark_full("resumed")])
+def test_stored_draft_keeps_its_vote_and_attachment(upgraded, task_id):
+    """The digest of that second draft has no body. Calling the model again would give another text."""
+    resume_run(upgraded, "sources")
+    page = upgraded.client("grace").get(f"/handoff/answer?dag_id=sources&run_id=open&task_id={task_id}")
+    assert "cracked shade" in page.text
+    answer_question(upgraded, "sources", task_id, "Approve", user="grace")
+    instances = upgraded.wait_tasks("sources", "open", {task_id: "success"}, timeout=300)
+    assert instances[task_id]["try_number"] == (2 if task_id == "retried" else 1)
+    assert upgraded.xcom("sources", "open", task_id) == "Recorded: We refund 20 EUR."
 
 
 @pytest.fixture(params=["resumed", *mark_full("retried", "cleared")])
