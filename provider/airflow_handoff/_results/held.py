@@ -32,7 +32,7 @@ from airflow_handoff.hitl.question import Answer
 from airflow_handoff.hitl.shown_masks import ShownMasks
 from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
 from airflow_handoff.hitl.tables import authors
-from airflow_handoff.hitl.tables.review import Review
+from airflow_handoff.hitl.tables.review import TableReview
 
 if TYPE_CHECKING:
     from airflow_handoff._request.runner import RequestRunner
@@ -377,7 +377,7 @@ class HeldResult:
             before = None
             if shown_table.before:
                 before = self._read_and_verify(keys.XCom.BEFORE, shown_table.before_digest, is_verified)
-            review = Review.load(shown_table, functools.partial(uploads.pull_file, self._ti))
+            review = TableReview.load(shown_table, functools.partial(uploads.pull_file, self._ti))
             if review is None:
                 raise ResultChanged
             # The Dag's arguments may have changed since the request opened.

@@ -12,7 +12,7 @@ from airflow_handoff._results.table_release import PatchedTable
 from airflow_handoff._results.values import build_diff, is_frame
 from airflow_handoff.hitl.fields import resolve_field_type
 from airflow_handoff.hitl.question import FormField, to_field_name
-from airflow_handoff.hitl.tables.review import Patch, Review, Row
+from airflow_handoff.hitl.tables.review import Patch, Row, TableReview
 from airflow_handoff.hitl.validation import MAX_REASONS
 
 
@@ -45,7 +45,7 @@ class PendingResult:
     fields: Sequence[str]
     hint: Any
     table: ResultTable | None = None
-    review: Review | None = None
+    review: TableReview | None = None
 
     @property
     def _table_field(self) -> str | None:

@@ -13,7 +13,7 @@ from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables import search_text
 from airflow_handoff.hitl.tables.correction import Correction
-from airflow_handoff.hitl.tables.review import Patch, Review
+from airflow_handoff.hitl.tables.review import Patch, TableReview
 from airflow_handoff.hitl.tables.totals import sum_released_table
 
 PROPOSED = "proposed.json"
@@ -37,7 +37,7 @@ def build_search_text(table: ShownTable, content: bytes) -> str:
     return json.dumps(search_text.join_cell_texts(texts))  # The audit log escapes it in the same way.
 
 
-def summarize_table(review: Review) -> ShownTable:
+def summarize_table(review: TableReview) -> ShownTable:
     """Add the counts, the sums, the first changes and the first rows to a table's description."""
     changes = list(review.compare_patches(Patch(), review.patch))
     rows = list(review.released.values())[:_PREVIEW_ROWS]

@@ -29,8 +29,8 @@ from airflow_handoff.hitl.tables.review import (
     EXCLUDED,
     KEY_SEPARATOR,
     Patch,
-    Review,
     Row,
+    TableReview,
     format_row_key,
     index_rows,
 )
@@ -131,7 +131,7 @@ def _add_summary(
 ) -> ShownTable:
     rows = index_rows(proposed, shown_table.key_columns)
     old = None if before is None else index_rows(before, shown_table.key_columns)
-    review = Review(shown_table, rows, old, rows, Patch())
+    review = TableReview(shown_table, rows, old, rows, Patch())
     differences = Counter(filter(None, map(review.classify_difference, review.keys)))
     return table_files.summarize_table(review).model_copy(update={"differences": dict(differences)})
 

@@ -16,7 +16,7 @@ from airflow_handoff.hitl.fields.base import dump_sorted_json
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.shown_masks import ShownMasks
 from airflow_handoff.hitl.state import ShownTable
-from airflow_handoff.hitl.tables.review import Patch, Review, Row, index_rows
+from airflow_handoff.hitl.tables.review import Patch, Row, TableReview, index_rows
 
 
 @dataclass(frozen=True, eq=False)
@@ -27,7 +27,7 @@ class PatchedTable:
     """
 
     table: ResultTable
-    review: Review
+    review: TableReview
     patch: Patch
 
     @functools.cached_property

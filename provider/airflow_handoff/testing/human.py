@@ -20,7 +20,7 @@ from airflow_handoff.hitl.fields.base import to_text
 from airflow_handoff.hitl.presentation.result import render_full_body
 from airflow_handoff.hitl.question import COMMENT, FINAL_KEY, Answer, Respondent
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.tables.review import CHANGES, EXCLUDED, Patch, Review
+from airflow_handoff.hitl.tables.review import CHANGES, EXCLUDED, Patch, TableReview
 from airflow_handoff.hitl.validation import Refused
 from airflow_handoff.hitl.verdict import evaluate_event
 from airflow_handoff.testing.native import is_sdk_program, load_native_dags
@@ -490,10 +490,10 @@ def _build_request_from_row(task: dagtest.WaitingTask, rounds: int) -> AskedRequ
     )
 
 
-def _load_review(task: dagtest.WaitingTask, state: RequestState) -> Review | None:
+def _load_review(task: dagtest.WaitingTask, state: RequestState) -> TableReview | None:
     if not state.table:
         return None
-    return Review.load(state.table, lambda file: dagtest.read_request_file(task, file.sha256))
+    return TableReview.load(state.table, lambda file: dagtest.read_request_file(task, file.sha256))
 
 
 def _merge_patch_values(values: Mapping[str, Any], answer: ScriptedAnswer) -> dict[str, Any]:

@@ -65,9 +65,9 @@ class Approval:
     @property
     def review(self):
         """The table as the API server loads it."""
-        from airflow_handoff.hitl.tables.review import Review
+        from airflow_handoff.hitl.tables.review import TableReview
 
-        return Review.load(self.state.table, self._file)
+        return TableReview.load(self.state.table, self._file)
 
     def approve(self, user="ada", **values):
         """Approve as the page does, which sends every field of the form."""

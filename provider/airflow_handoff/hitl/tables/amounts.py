@@ -17,7 +17,7 @@ from babel.numbers import get_currency_symbol, list_currencies
 
 from airflow_handoff.hitl.fields.base import to_text
 from airflow_handoff.hitl.fields.numbers import DecimalNumber, Number, count_decimal_places
-from airflow_handoff.hitl.tables.review import Review, Row
+from airflow_handoff.hitl.tables.review import Row, TableReview
 from airflow_handoff.hitl.tables.sums import AmountColumn, is_ambiguous, is_blank
 
 _AMOUNT_WORDS = frozenset({"amount", "total", "subtotal", "net", "gross", "cost", "fee", "tax", "vat"})
@@ -56,13 +56,13 @@ class SumPlan:
     withheld: Mapping[str, str]
 
 
-def plan_sums(review: Review) -> SumPlan:
+def plan_sums(review: TableReview) -> SumPlan:
     """Return the choice of the Dag's author, or else a cautious one."""
     return _Planner(review).build_plan()
 
 
 class _Planner:
-    def __init__(self, review: Review) -> None:
+    def __init__(self, review: TableReview) -> None:
         self._review = review
         self._table = review.table
         # An exclusion can release a row of ``before``.

@@ -16,7 +16,7 @@ from airflow_handoff.hitl.question import Answer, Vote
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.tables import correction
 from airflow_handoff.hitl.tables.correction import Correction, Redact
-from airflow_handoff.hitl.tables.review import Patch, Review
+from airflow_handoff.hitl.tables.review import Patch, TableReview
 from airflow_handoff.hitl.vote_rounds import list_current_votes
 from airflow_handoff.hitl.votes import name_voter
 
@@ -47,12 +47,12 @@ def list_form_corrections(
     )
 
 
-def list_table_corrections(state: RequestState, review: Review) -> list[Correction]:
+def list_table_corrections(state: RequestState, review: TableReview) -> list[Correction]:
     """Return the corrections and exclusions that the request's table has now."""
     return _list_patch_corrections(display.get_default_values(state.question.form), state, review)
 
 
-def list_reverted_corrections(state: RequestState, review: Review) -> list[Correction]:
+def list_reverted_corrections(state: RequestState, review: TableReview) -> list[Correction]:
     """Return the steps that brought a cell or a row back to what was proposed."""
     last_by_place: dict[Hashable, Correction] = {}
     for vote in list_current_votes(state):
@@ -64,7 +64,7 @@ def list_reverted_corrections(state: RequestState, review: Review) -> list[Corre
     return [change for place, change in last_by_place.items() if place not in corrected_places]
 
 
-def list_released_corrections(state: RequestState, review: Review, answer: Answer) -> list[Correction]:
+def list_released_corrections(state: RequestState, review: TableReview, answer: Answer) -> list[Correction]:
     """Return the corrections and exclusions of a table that the deciding answer accepts."""
     corrections = _list_patch_corrections(answer.params_input, state, review)
     if state.votes or state.earlier or answer.respondent is None:
@@ -74,7 +74,7 @@ def list_released_corrections(state: RequestState, review: Review, answer: Answe
 
 
 def _list_patch_corrections(
-    values: Mapping[str, Any], state: RequestState, review: Review
+    values: Mapping[str, Any], state: RequestState, review: TableReview
 ) -> list[Correction]:
     votes = (*state.earlier, *state.votes)
     return _attribute_corrections(

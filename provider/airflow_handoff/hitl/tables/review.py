@@ -82,7 +82,7 @@ def _find_most_similar(row: Row, candidates: Mapping[str, Row]) -> str:
 
 
 @dataclass(frozen=True)
-class Review:
+class TableReview:
     """A table with its rows as JSON values, by key.
 
     :param released: The rows as the task has calculated them for *patch*.
@@ -95,7 +95,7 @@ class Review:
     patch: Patch
 
     @classmethod
-    def load(cls, table: ShownTable, read_file: Callable[[File], bytes | None]) -> Review | None:
+    def load(cls, table: ShownTable, read_file: Callable[[File], bytes | None]) -> TableReview | None:
         """Parse a table's files. Return ``None`` if one is missing."""
         file_by_hash = {file.sha256: file for file in table.files}
         content_by_hash = {

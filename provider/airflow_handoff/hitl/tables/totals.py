@@ -7,11 +7,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from airflow_handoff.hitl.presentation.table_sums import MAX_DESCRIBED_GROUPS, MAX_GROUPS, TableSum
 from airflow_handoff.hitl.presentation.text import build_natural_sort_key
 from airflow_handoff.hitl.tables.amounts import plan_sums
-from airflow_handoff.hitl.tables.review import Review, Row
+from airflow_handoff.hitl.tables.review import Row, TableReview
 from airflow_handoff.hitl.tables.sums import AmountColumn, SumGroup, describe_skipped, sum_column
 
 
-def sum_released_table(review: Review) -> list[TableSum]:
+def sum_released_table(review: TableReview) -> list[TableSum]:
     """Sum the rows that the table's own patch releases."""
     columns = plan_sums(review).summed
     places = choose_places(columns, count_table_places(columns, review), review.patch.changes.values())
@@ -39,7 +39,7 @@ def describe_groups(groups: Iterable[SumGroup], labels: Mapping[str, str]) -> li
     return sorted(described_groups, key=lambda pair: build_natural_sort_key(pair[1]))
 
 
-def count_table_places(columns: Sequence[AmountColumn], review: Review) -> dict[str, int]:
+def count_table_places(columns: Sequence[AmountColumn], review: TableReview) -> dict[str, int]:
     """Return the decimal places of the longest amount in each column, without any corrections."""
     rows = [*review.proposed.values(), *(review.before or {}).values()]
     return {column.name: _count_column_places(column, rows) for column in columns}

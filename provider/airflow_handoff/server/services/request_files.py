@@ -17,7 +17,7 @@ from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.compat import settings
 from airflow_handoff.hitl.files import File, pack_content, unpack_content
 from airflow_handoff.hitl.state import ShownTable
-from airflow_handoff.hitl.tables.review import Review
+from airflow_handoff.hitl.tables.review import TableReview
 
 #: Attachments that compress to more than 256 KB would slow down Airflow's audit log page.
 _MAX_ARCHIVED_CHARS = 256 * 1024 * 4 // 3
@@ -37,9 +37,9 @@ def read_file(source: RequestRecord | TaskKey, file: File) -> bytes | None:
     return unpack_content(file_contents.read_from_audit_log(source, file.sha256), file.sha256)
 
 
-def load_table_review(source: RequestRecord | TaskKey, table: ShownTable) -> Review | None:
+def load_table_review(source: RequestRecord | TaskKey, table: ShownTable) -> TableReview | None:
     """Return a table with its rows, or ``None`` if no copy of them is left."""
-    return Review.load(table, lambda file: read_file(source, file))
+    return TableReview.load(table, lambda file: read_file(source, file))
 
 
 def archive_file(record: RequestRecord, name: str, content: bytes) -> File:

@@ -15,13 +15,13 @@ from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.fields.numbers import format_row_count
 from airflow_handoff.hitl.presentation.result import get_correction_field_names, list_oversized_fields
 from airflow_handoff.hitl.question import COMMENT, FINAL_KEY, REJECT, FormField, Question
-from airflow_handoff.hitl.tables.review import Patch, Review
+from airflow_handoff.hitl.tables.review import Patch, TableReview
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.drafts.browser_storage import BrowserDraft
 from airflow_handoff.server.pages.drafts.edits import Edit
 from airflow_handoff.server.pages.drafts.passwords import has_sensitive_key, mark_passwords
-from airflow_handoff.server.pages.drafts.table_draft import Draft, DraftResult, Texts
+from airflow_handoff.server.pages.drafts.table_draft import DraftResult, Texts, UnsentEdits
 from airflow_handoff.server.pages.drafts.unsent_input import UnsentInput, read_field_edits, read_unsent_input
 from airflow_handoff.server.pages.localization import read_submitted_formats
 from airflow_handoff.server.pages.request.controls import Form, TableControl
@@ -61,7 +61,7 @@ class FormInput:
     table: index.TableIndex | None
     shows_typed_secrets: bool
     form_data: forms.FormData = field(default_factory=forms.FormData)
-    draft: Draft = field(default_factory=Draft)
+    draft: UnsentEdits = field(default_factory=UnsentEdits)
     is_current: bool = True
     is_kept: bool = True
     conflicts: list[str] = field(default_factory=list)
@@ -92,7 +92,7 @@ class FormInput:
         if form_data.get("go") == "discard":
             user_input.form_data = forms.FormData(selection.list_selection_fields(form_data))
             return user_input
-        user_input._merge_input(form_data, Draft.from_form_data(form_data))
+        user_input._merge_input(form_data, UnsentEdits.from_form_data(form_data))
         return user_input
 
     @classmethod
@@ -112,9 +112,9 @@ class FormInput:
         inputs = _group_by_name(_build_form(request, displayed_question, formats).to_form_fields())
         inputs |= {name: texts for name, texts in browser_draft.fields.items() if name.startswith("field-")}
         pairs = [(name, text) for name, texts in inputs.items() for text in texts]
-        draft = Draft()
+        draft = UnsentEdits()
         if user_input.review is not None:
-            draft = Draft.from_browser_draft(
+            draft = UnsentEdits.from_browser_draft(
                 browser_draft,
                 user_input.review,
                 user_input._read_patch(displayed_question),
@@ -124,7 +124,7 @@ class FormInput:
         draft.restore_replaced_cells(browser_draft)
         return user_input
 
-    def _merge_input(self, form_data: forms.FormData, draft: Draft, *, is_trusted: bool = True) -> None:
+    def _merge_input(self, form_data: forms.FormData, draft: UnsentEdits, *, is_trusted: bool = True) -> None:
         """Take over the input, and remove what conflicts with changes that the user has not seen.
 
         :param is_trusted: Whether the draft was signed, so that it can only have cells that are editable.
@@ -175,7 +175,7 @@ class FormInput:
 
     def _report_outdated_draft(self, browser_draft: BrowserDraft) -> None:
         """Report the changes that a browser has kept for another question. It does not store their labels."""
-        draft = Draft.from_browser_draft(browser_draft, self.review, Patch(), self.form.formats)
+        draft = UnsentEdits.from_browser_draft(browser_draft, self.review, Patch(), self.form.formats)
         self._report_lost_edits(draft.list_edits())
         self.conflicts += draft.describe_exclusions()
         controls = {control.id: control for control in self.form.walk()}
@@ -226,7 +226,7 @@ class FormInput:
         )
 
     @property
-    def review(self) -> Review | None:
+    def review(self) -> TableReview | None:
         """The table and its rules."""
         return self.table.review if self.table else None
 

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from airflow_handoff._text import capitalize_first
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.presentation.text import reveal_invisible
-from airflow_handoff.hitl.tables.review import Patch, Review
+from airflow_handoff.hitl.tables.review import Patch, TableReview
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.drafts.browser_storage import BrowserDraft
@@ -29,7 +29,7 @@ _SIGNATURE_AUDIENCE = "draft"
 MAX_CELL_BYTES = 16 * 1024
 
 
-def is_editable(review: Review, key: str, column: str) -> bool:
+def is_editable(review: TableReview, key: str, column: str) -> bool:
     """Return whether a cell can have a control."""
     if column not in review.table.editable or key not in review.proposed:
         return False
@@ -38,7 +38,7 @@ def is_editable(review: Review, key: str, column: str) -> bool:
 
 
 def create_cell_control(
-    review: Review, key: str, column: str, value: Any, formats: Formats, name: str = ""
+    review: TableReview, key: str, column: str, value: Any, formats: Formats, name: str = ""
 ) -> Control:
     """Return the control for a cell whose current value is *value*."""
     label = f"{review.format_row_label(key)}, {review.labels[column]}"
@@ -53,7 +53,7 @@ class DraftResult(NamedTuple):
 
 
 @dataclass
-class Draft:
+class UnsentEdits:
     """The changes by row key, and the controls that the page has for them.
 
     :param cells: For each edited cell, the text that the user saw and the text that they entered.
@@ -80,7 +80,7 @@ class Draft:
     just_edited: set[tuple[str, str | None]] = field(default_factory=set)
 
     @classmethod
-    def from_form_data(cls, form_data: forms.FormData, *, accepts_expired: bool = False) -> Draft:
+    def from_form_data(cls, form_data: forms.FormData, *, accepts_expired: bool = False) -> UnsentEdits:
         """Read the draft in a form, and merge the form's inputs into it."""
         if "draft" not in form_data:
             return cls()
@@ -132,8 +132,8 @@ class Draft:
 
     @classmethod
     def from_patches(
-        cls, review: Review, current_patch: Patch, target_patch: Patch, formats: Formats
-    ) -> Draft:
+        cls, review: TableReview, current_patch: Patch, target_patch: Patch, formats: Formats
+    ) -> UnsentEdits:
         """Return the draft that turns one patch into another."""
         draft = cls()
         for change in review.compare_patches(current_patch, target_patch):
@@ -152,8 +152,8 @@ class Draft:
 
     @classmethod
     def from_browser_draft(
-        cls, browser_draft: BrowserDraft, review: Review | None, displayed_patch: Patch, formats: Formats
-    ) -> Draft:
+        cls, browser_draft: BrowserDraft, review: TableReview | None, displayed_patch: Patch, formats: Formats
+    ) -> UnsentEdits:
         """Return the draft that a browser has kept. Call :meth:`drop_conflicts` before using it.
 
         :param displayed_patch: The patch of the request when the user made the changes.
@@ -258,7 +258,7 @@ class Draft:
         return len(repeated_keys)
 
     def drop_conflicts(
-        self, review: Review, earlier_patch: Patch, current_patch: Patch, formats: Formats
+        self, review: TableReview, earlier_patch: Patch, current_patch: Patch, formats: Formats
     ) -> list[str]:
         """Remove the changes to cells and rows that are no longer as the user saw them, and describe them."""
         conflicts = []
@@ -298,7 +298,7 @@ class Draft:
         self.included = [key for key in self.included if key in current_patch.excluded]
         return conflicts
 
-    def apply_to_patch(self, review: Review, current_patch: Patch, formats: Formats) -> DraftResult:
+    def apply_to_patch(self, review: TableReview, current_patch: Patch, formats: Formats) -> DraftResult:
         """Add the valid changes to the request's patch, and report the invalid ones."""
         changes = {key: dict(row) for key, row in current_patch.changes.items()}
         errors = {}

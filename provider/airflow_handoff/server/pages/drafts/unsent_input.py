@@ -14,7 +14,7 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.drafts.edits import Edit
 from airflow_handoff.server.pages.drafts.passwords import has_sensitive_key
-from airflow_handoff.server.pages.drafts.table_draft import Draft
+from airflow_handoff.server.pages.drafts.table_draft import UnsentEdits
 from airflow_handoff.server.pages.request.controls import (
     Control,
     Form,
@@ -72,9 +72,9 @@ def read_unsent_input(form_data: forms.FormData, displayed_form: Form | None = N
     :param displayed_form: The form that the user saw, with their input, if its question is still known.
     """
     try:
-        draft = Draft.from_form_data(form_data, accepts_expired=True)
+        draft = UnsentEdits.from_form_data(form_data, accepts_expired=True)
     except ApiError:  # Its signature is invalid.
-        draft = Draft()
+        draft = UnsentEdits()
     edits = [*read_field_edits(form_data, displayed_form), *draft.list_edits()]
     lines = [edit.describe_briefly() for edit in edits if not edit.is_long]
     if displayed_form is not None:

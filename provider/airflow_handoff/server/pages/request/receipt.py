@@ -12,7 +12,7 @@ from airflow_handoff.hitl.fields.numbers import format_count, format_row_count
 from airflow_handoff.hitl.presentation.rounds import REQUESTED_CHANGES
 from airflow_handoff.hitl.presentation.status import Status, classify_answer, describe_choice
 from airflow_handoff.hitl.question import APPROVE, FINAL_KEY, REJECT, Respondent
-from airflow_handoff.hitl.tables.review import Patch, Review
+from airflow_handoff.hitl.tables.review import Patch, TableReview
 from airflow_handoff.server.pages.table import index, sums
 from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.descriptions import read_description
@@ -54,7 +54,7 @@ def has_answered(request: StoredRequest, user: BaseUser | SignedUser) -> bool:
     return vote is not None or has_latest_answer(request, user)
 
 
-def describe_released_rows(review: Review, patch: Patch, formats: Formats) -> str:
+def describe_released_rows(review: TableReview, patch: Patch, formats: Formats) -> str:
     """Return a phrase such as ``19,714 of 20,000 rows``."""
     released_count = len(review.list_released_keys(patch))
     text = format_row_count(released_count, formats)

@@ -33,7 +33,7 @@ from airflow_handoff.server.pages.drafts.form_input import (
     FormInput,
     collect_unsent_input,
 )
-from airflow_handoff.server.pages.drafts.table_draft import Draft
+from airflow_handoff.server.pages.drafts.table_draft import UnsentEdits
 from airflow_handoff.server.pages.drafts.unsent_input import sign_inputs
 from airflow_handoff.server.pages.html import build_page_query, render_markdown
 from airflow_handoff.server.pages.request import (
@@ -299,7 +299,7 @@ def _restore_refused_answer(
         display.get_default_values(request.question.form) | submitted_values.read_values(last_answer).values
     )
     if user_input.review:
-        user_input.draft = Draft.from_patches(
+        user_input.draft = UnsentEdits.from_patches(
             user_input.review, user_input.current_patch, Patch.from_form_values(values), form.formats
         )
     for name, value in values.items():

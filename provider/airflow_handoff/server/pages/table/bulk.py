@@ -14,9 +14,9 @@ from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.base import Choice, dump_sorted_json
 from airflow_handoff.hitl.fields.numbers import format_count, format_row_count
 from airflow_handoff.hitl.question import MAX_INPUT_BYTES
-from airflow_handoff.hitl.tables.review import MAX_REASON_CHARS, Patch, Review
+from airflow_handoff.hitl.tables.review import MAX_REASON_CHARS, Patch, TableReview
 from airflow_handoff.server.pages import forms
-from airflow_handoff.server.pages.drafts.table_draft import Draft, create_cell_control, is_editable
+from airflow_handoff.server.pages.drafts.table_draft import UnsentEdits, create_cell_control, is_editable
 from airflow_handoff.server.pages.request.controls import Control
 from airflow_handoff.server.pages.table import rowsets
 from airflow_handoff.server.pages.table.index import TableIndex
@@ -34,7 +34,9 @@ def encode_undo_action(index: TableIndex, column: str | None, keys: Iterable[str
     return f"undo:{number}:{rowsets.encode_positions([index.positions[key] for key in keys])}"
 
 
-def create_value_control(review: Review, column: str, formats: Formats, form_data: forms.FormData) -> Control:
+def create_value_control(
+    review: TableReview, column: str, formats: Formats, form_data: forms.FormData
+) -> Control:
     """Return the input for the new value of a column."""
     kind = review.columns[column]
     if kind.control == "boolean":
@@ -47,7 +49,7 @@ def create_value_control(review: Review, column: str, formats: Formats, form_dat
     return control
 
 
-def filter_excludable_keys(review: Review, patch: Patch, keys: Iterable[str]) -> list[str]:
+def filter_excludable_keys(review: TableReview, patch: Patch, keys: Iterable[str]) -> list[str]:
     """Return the rows that can be excluded, or that are excluded but still need a reason."""
     if not review.table.allow_exclude:
         return []
@@ -64,7 +66,7 @@ class BulkEditor:
 
     index: TableIndex
     formats: Formats
-    draft: Draft
+    draft: UnsentEdits
     current_patch: Patch
     patch: Patch
     other_values: Mapping[str, Any]

@@ -15,7 +15,7 @@ from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.drafts.table_draft import (
     MAX_CELL_BYTES,
-    Draft,
+    UnsentEdits,
     create_cell_control,
     is_editable,
 )
@@ -92,7 +92,7 @@ class Grid:
     formats: Formats
     current_patch: Patch
     patch: Patch
-    draft: Draft = field(default_factory=Draft)
+    draft: UnsentEdits = field(default_factory=UnsentEdits)
     errors: Mapping[tuple[str, str], str] = field(default_factory=dict)
     form_data: forms.FormData = field(default_factory=forms.FormData)
     authors: Mapping[str, Sequence[str]] = field(default_factory=dict)

@@ -18,7 +18,7 @@ from airflow_handoff.hitl.fields.numbers import Number
 from airflow_handoff.hitl.fields.temporal import Date, DateTime
 from airflow_handoff.hitl.files import MB
 from airflow_handoff.hitl.state import ShownTable
-from airflow_handoff.hitl.tables.review import Patch, Review, Row
+from airflow_handoff.hitl.tables.review import Patch, Row, TableReview
 from airflow_handoff.server.cache import LruCache
 from airflow_handoff.server.pages.table import values
 from airflow_handoff.server.services import request_files
@@ -48,7 +48,7 @@ def load_table(record: RequestRecord, table: ShownTable) -> TableIndex | None:
     cache_key = table.model_dump_json()
     index = _tables.get(cache_key)
     if index is None:
-        review = Review.load(table, lambda file: contents[file.sha256])
+        review = TableReview.load(table, lambda file: contents[file.sha256])
         if review is None:
             return None
         index = TableIndex(review, sum(file.size for file in files_by_hash.values()))
@@ -77,7 +77,7 @@ def reveal_corrections(index: TableIndex, patch: Patch) -> TableIndex:
 class TableIndex:
     """A table whose rows are addressed by their position. All users and threads share it."""
 
-    def __init__(self, review: Review, size: int = 0) -> None:
+    def __init__(self, review: TableReview, size: int = 0) -> None:
         self.review = review
         self.size = size
         self.keys = review.keys

@@ -17,7 +17,7 @@ from airflow_handoff.hitl.fields.containers import Record
 from airflow_handoff.hitl.masking import mask_correction
 from airflow_handoff.hitl.presentation.text import humanize_name, reveal_invisible
 from airflow_handoff.hitl.tables.correction import Correction, find_corrections
-from airflow_handoff.hitl.tables.review import Patch, Review
+from airflow_handoff.hitl.tables.review import Patch, TableReview
 from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.audit import snapshots
 from airflow_handoff.server.services.request import StoredRequest
@@ -70,7 +70,7 @@ def read_changes(entry: LogEntry[entries.Answer]) -> list[ChangedValue] | None:
     return [ChangedValue(**change) for change in entries.load_json(content)]
 
 
-def list_calculated_cells(review: Review) -> list[ChangedValue]:
+def list_calculated_cells(review: TableReview) -> list[ChangedValue]:
     """Return the released cells that the task has calculated from corrections."""
     if review.table.patch is None:
         return []
@@ -171,7 +171,7 @@ def _split_field_correction(correction: Correction) -> Iterator[ChangedValue]:
 
 
 def _split_table_correction(
-    review: Review, correction: Correction, old_patch: Patch, new_patch: Patch
+    review: TableReview, correction: Correction, old_patch: Patch, new_patch: Patch
 ) -> list[ChangedValue]:
     """Return a corrected cell, or the effect of an exclusion on each cell of the released rows."""
     if correction.column is not None:

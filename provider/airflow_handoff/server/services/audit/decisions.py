@@ -20,7 +20,7 @@ from airflow_handoff.hitl.export import RECORDED_COLUMNS, AuditSum, DecisionKind
 from airflow_handoff.hitl.masking import build_form_masker
 from airflow_handoff.hitl.presentation.markdown import render_text
 from airflow_handoff.hitl.tables.amounts import plan_sums
-from airflow_handoff.hitl.tables.review import Review
+from airflow_handoff.hitl.tables.review import TableReview
 from airflow_handoff.hitl.tables.sums import describe_skipped, sum_column
 from airflow_handoff.server.models import Audit, AuditDecision
 from airflow_handoff.server.services import request_files
@@ -272,7 +272,7 @@ def _add_released_tables(row: DecisionRow, entry: AnyLogEntry, snapshot: entries
     reviewed_table["sums"] = [vars(total) for total in _sum_released_rows(review)]
 
 
-def _sum_released_rows(review: Review) -> Iterator[AuditSum]:
+def _sum_released_rows(review: TableReview) -> Iterator[AuditSum]:
     plan = plan_sums(review)
     for column in plan.summed:
         total = sum_column(column, review.released.values())

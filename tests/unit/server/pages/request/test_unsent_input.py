@@ -20,7 +20,7 @@ from airflow_handoff.hitl.fields import CANONICAL
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import FormField, Respondent
 from airflow_handoff.server.pages import forms, link
-from airflow_handoff.server.pages.drafts.table_draft import Draft
+from airflow_handoff.server.pages.drafts.table_draft import UnsentEdits
 from airflow_handoff.server.pages.drafts.unsent_input import read_unsent_input, sign_inputs
 from airflow_handoff.server.pages.request.controls import Form
 
@@ -132,7 +132,7 @@ def test_an_expired_table_offers_its_cells_without_masked_ones(monkeypatch):
         "url": (["u:***@db"], ["u:hunter@db"]),
         "password": ([""], ["hunter"]),
     }
-    form_data = forms.FormData(draft=Draft({"A1": cells}, {"A2": "Duplicate"}).to_signed_text())
+    form_data = forms.FormData(draft=UnsentEdits({"A1": cells}, {"A2": "Duplicate"}).to_signed_text())
     monkeypatch.setattr(forms, "TOKEN_LIFETIME_SECONDS", -1)
     unsent = read_unsent_input(form_data)
     assert unsent.texts == [("A1, reply", LETTER)]

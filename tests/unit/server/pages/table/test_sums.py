@@ -10,7 +10,7 @@ from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.presentation.table_sums import describe_sums
 from airflow_handoff.hitl.state import ShownTable
-from airflow_handoff.hitl.tables.review import Patch, Review
+from airflow_handoff.hitl.tables.review import Patch, TableReview
 from airflow_handoff.hitl.tables.totals import sum_released_table
 from airflow_handoff.server.pages.table import index, rowsets, sums
 
@@ -35,7 +35,7 @@ def summed(columns, schemas=None, patch=None, **arguments):
         columns = {"row": range(1, count + 1), **columns}
         arguments["key"] = "row"
     table, content = table_of(columns, schemas, **arguments)
-    loaded = index.TableIndex(Review.load(table, lambda _file: content))
+    loaded = index.TableIndex(TableReview.load(table, lambda _file: content))
     rows = index.PatchedRows(loaded, patch or Patch())
     totals = sums.sum_released_rows(rows, range(table.rows))
     printed = {}
@@ -108,7 +108,7 @@ def test_automatic_sums_need_a_row_key():
 def test_a_list_has_few_sums_with_descriptions(sum_by, expected):
     columns = {"amount": [1, 2, 3], "supplier": ["Holm", "Berg", "Lind"], "currency": ["EUR", "JPY", "CHF"]}
     table, content = table_of({"row": [1, 2, 3], **columns}, key="row", sum_by=sum_by)
-    stored_sums = sum_released_table(Review.load(table, lambda _file: content))
+    stored_sums = sum_released_table(TableReview.load(table, lambda _file: content))
     assert describe_sums(stored_sums, Formats("en")) == [expected]
 
 
