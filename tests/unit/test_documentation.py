@@ -45,7 +45,9 @@ def test_the_dag_of_the_readme_parses():
     """The README's code creates a Dag with the expected tasks."""
     sources = [p.values[0] for p in blocks("python") if p.id.startswith("README")]
     namespace: dict[str, object] = {"__name__": "readme"}
-    source = next(s for s in sources if "@dag" in s).replace("\nsupport()\n", "\nmade = support()\n")
+    source = next(s for s in sources if "@dag" in s).replace(
+        "\nsupport_reply()\n", "\nmade = support_reply()\n"
+    )
     exec(source, namespace)
     assert set(namespace["made"].task_ids) == {"review", "send"}
 
