@@ -93,6 +93,7 @@ def test_an_ended_link_shows_no_content(airflow, monkeypatch, last_state):
 
     confirmation = pages["ada"].press("Approve").press("Approve")
     assert "Answer saved" in confirmation.text
+    assert "has expired or was used" in run.open(None, pages["ada"].file_urls[0]).text
     assert [text for text in CONTENT if text in confirmation.response.text] == []
     assert run.call("bob", "POST", "/handoff/v1/links/end", person="bob").status_code == 200
     check()

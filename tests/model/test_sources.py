@@ -101,6 +101,7 @@ def test_each_mapped_item_keeps_its_scan_its_arguments_and_its_drafts(airflow, t
         sha256 = hashlib.sha256((tmp_path / name).read_bytes()).hexdigest()
         query = f"dag_id={run.dag_id}&run_id=R&task_id=review&map_index={index}&sha256={sha256}"
         assert airflow.call("ada", "GET", f"/handoff/file?{query}").text.endswith(name)
+        assert "since round 2" in airflow.call("ada", "GET", f"/handoff/answer?{query}").text
         run.answer("review", "Approve", index=index)
     assert sorted(run.paid) == ["A4", "B4", "C4"]
 
@@ -140,5 +141,5 @@ def test_an_operator_has_no_arguments_and_keeps_the_text_that_revise_attaches(ai
     for _ in range(2):
         run.answer("review", "Reject")
     page = airflow.call("ada", "GET", f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=review")
-    assert "Changes since round 2" in page.text
+    assert "since round 2" in page.text
     assert received == [{}] * 3

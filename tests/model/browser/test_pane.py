@@ -45,7 +45,10 @@ def test_html_disguised_as_a_pdf_or_an_image_runs_nothing(airflow, site, browser
     html = b"<html><script src='/handoff/static/retry.js?disguised'></script>"
     run = Review(airflow, "Draft", attachments={"a.pdf": b"%PDF-1.4" + html, "b.gif": b"GIF89a" + html})
     pdf_url, image_url = run.open("ada").file_urls
-    Tab(browser, site, run.url)
+    browser.open(site.url + run.url)
+    # With this PDF, WebKit never reports that the page has loaded.
+    is_usable = "return document.querySelector('#answer') && !document.documentElement.inert"
+    browser.until("form", lambda: browser.run(is_usable))
     open_in_frame = """
       const [src, onload] = arguments;
       document.body.append(Object.assign(document.createElement('iframe'), {src, onload: () => onload()}))"""
