@@ -143,3 +143,14 @@ def test_an_operator_has_no_arguments_and_keeps_the_text_that_revise_attaches(ai
     page = airflow.call("ada", "GET", f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=review")
     assert "since round 2" in page.text
     assert received == [{}] * 3
+
+
+@pytest.mark.full
+def test_the_log_names_the_files_that_a_draft_replaces(airflow, capfd):
+    def build(text):
+        return Question(result=text, attachments={"reasoning.txt": text})
+
+    run = Rounds(airflow, build, attachments={"scan.pdf": b"%PDF-", "reasoning.txt": ""})
+    assert "Reviewers do not see 'scan.pdf', because" in "".join(capfd.readouterr())
+    run.request_changes("ada")
+    assert "Reviewers do not see 'scan.pdf', because" in "".join(capfd.readouterr())

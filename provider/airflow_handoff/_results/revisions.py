@@ -88,6 +88,7 @@ class Reviser:
         revision = self._call_revise(state, verdict.vote.comment, review)
         next_round = runner.start_round(state, verdict, revision)
         if isinstance(revision, QuestionChange):
+            self._warn_about_replaced_files(revision.said())
             drafts.keep_draft(next_round, self._replace_cursors(revision.said()), key)
         else:
             fields = cast("Question", revision).model_dump(exclude={"assigned_users"})
@@ -104,6 +105,18 @@ class Reviser:
             return call_revise(runner.policy.callables["revise"], runner.context, comment, review)
         finally:  # Callbacks and listeners read the attribute too.
             task.body = masked_body
+
+    def _warn_about_replaced_files(self, fields: Fields) -> None:
+        """Log the task's own attachments that a draft hides, because they are usually its source."""
+        own_files = self._runner.arguments.attachments
+        new_files = fields.get("attachments")
+        if not new_files or not isinstance(own_files, Mapping):
+            return
+        if lost_names := [name for name in own_files if name not in new_files]:
+            self._runner.log.warning(
+                "Reviewers do not see %s, because the attachments of a Question replace those of its task.",
+                ", ".join(map(repr, lost_names)),
+            )
 
     def _restore_matching_draft(
         self,
@@ -187,6 +200,7 @@ class ResultReviser(Reviser):
                 return restored
         fields = call_function()
         state = build_state(fields)
+        self._warn_about_replaced_files(fields)
         is_never_shown = state.policy is opening.APPROVED_BY_RULE and state.try_number == 1
         if not is_never_shown:
             drafts.keep_draft(state, self._replace_cursors(fields))
