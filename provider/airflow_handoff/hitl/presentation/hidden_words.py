@@ -16,11 +16,15 @@ if TYPE_CHECKING:
 #: Any other target of a link may be words in parentheses, as in ``[amount](negotiable)``.
 _LINK_TARGET = re.compile(r"(?:https?://|mailto:|tel:|www\.|[/#])\S*", re.IGNORECASE)
 _LANGUAGE_NAME = re.compile(r"[A-Za-z0-9_+#.-]{0,20}")
+#: Scripts without spaces are left out, because all their emphasis is within a word.
+_OPERAND = re.compile(r"[\dA-Za-z)%$€£]")
+_PATH_START = re.compile(r".*\\|\W?[A-Za-z]:\Z")
+_DIRECTION_OVERRIDE = re.compile("[\u202d\u202e]")
 _TABLE_SYNTAX = re.compile(r"[\s|\\>]")
 #: The Airflow UI draws these code blocks. They can have comments, and a diagram can have images.
 _DRAWN_LANGUAGES = ("math", "mermaid")
-#: A footnote or a formula, which only the Airflow UI knows.
-_AIRFLOW_SYNTAX = re.compile(r"\[\^[^\[\]]+\]:|\$\$")
+#: A footnote, a formula, or ranges that read as a strikethrough, which only the Airflow UI knows.
+_AIRFLOW_SYNTAX = re.compile(r"\[\^[^\[\]]+\]:|\$\$|\w~\w[^~]*\w~\w")
 #: A list renders each of its results several times.
 _CACHED_TEXTS = 128
 
@@ -33,7 +37,7 @@ def _get_parser(*, html: bool) -> MarkdownIt:
     # The Airflow UI takes any target for a link or an image.
     parser.validateLink = lambda url: True  # type: ignore[method-assign]
     parser.normalizeLink = lambda url: url  # type: ignore[method-assign]
-    return parser.enable(["table", "strikethrough"])
+    return parser.enable(["table", "strikethrough"]).disable("text_join")  # It would merge the escapes.
 
 
 @functools.lru_cache(_CACHED_TEXTS)
@@ -52,8 +56,8 @@ def hides_words(text: str) -> bool:
 
 @functools.lru_cache(_CACHED_TEXTS)
 def is_unsafe_in_airflow(text: str) -> bool:
-    """Return whether a text has markup that only the Airflow UI would drop, or load from another host."""
-    if not re.search(rf"[<\[$]|{'|'.join(_DRAWN_LANGUAGES)}", text):
+    """Return whether a text has markup that only the Airflow UI would drop or load."""
+    if not re.search(rf"[<\[$~]|{'|'.join(_DRAWN_LANGUAGES)}", text):
         return False
     return any(map(_is_dropped_or_loaded, _walk_tokens(_get_parser(html=True).parse(text))))
 
@@ -66,10 +70,8 @@ def _walk_tokens(tokens: Sequence[Token]) -> Iterator[Token]:
 
 def _is_dropped_or_loaded(token: Token) -> bool:
     match token.type:
-        case "html_block" | "html_inline":
+        case "html_block" | "html_inline" | "image":
             return True
-        case "image":
-            return not OWN_HOST.match(str(token.attrs["src"]))
         case "fence":
             return token.info.strip().startswith(_DRAWN_LANGUAGES)
         case "text":
@@ -81,12 +83,34 @@ def _has_hidden_part(token: Token) -> bool:
     if token.level >= MAX_NESTING - 1 or token.attrs.get("title"):
         return True
     match token.type:
+        case "fence" if not token.content.strip():
+            return bool(token.info.strip())
         case "fence":
             return not _LANGUAGE_NAME.fullmatch(token.info.strip())
         case "link_open" if token.markup != "autolink":
             return not _LINK_TARGET.fullmatch(str(token.attrs["href"]))
-        case "image":
-            return not _LINK_TARGET.fullmatch(str(token.attrs["src"]))
+        case "image":  # Handoff's pages load an image from their own host, and link to any other.
+            source = str(token.attrs["src"])
+            return bool(OWN_HOST.match(source)) or not _LINK_TARGET.fullmatch(source)
+        case "text" | "text_special":
+            return bool(_DIRECTION_OVERRIDE.search(token.content))
+        case "inline":
+            return _has_accidental_markup(token.children or ())
+    return False
+
+
+def _has_accidental_markup(parts: Sequence[Token]) -> bool:
+    """Return whether a part of a word was read as markup, as in ``2*15*3``, ``__init__`` or a path."""
+    texts = ["", *(part.content if part.type == "text" else "" for part in parts), ""]
+    for part, before, after in zip(parts, texts, texts[2:], strict=False):
+        if part.type in ("em_open", "strong_open") and _OPERAND.match(before[-1:]):
+            return True
+        if part.type in ("em_close", "strong_close") and before[-1:].isdigit() and after[:1].isdigit():
+            return True
+        if part.type == "strong_open" and part.markup == "__" and after.isidentifier() and after.islower():
+            return True
+        if part.info == "escape" and (part.content == "\\" or _PATH_START.match(before.rpartition(" ")[2])):
+            return True
     return False
 
 
