@@ -214,3 +214,29 @@ def test_a_correction_whose_author_ends_the_round_is_listed_once(airflow):
     for page in (pending, run.open("bob"), open_record(run)):
         assert (page.text.count("500 → 300"), page.text.count("Lower")) == (1, 1)
     assert "corrected" not in read_airflow_tab(run)
+
+
+@pytest.mark.parametrize(
+    ("retries", "status"),
+    [(0, "Changes were requested, but"), pytest.param(1, "its task has failed", marks=pytest.mark.full)],
+)
+def test_a_request_for_changes_is_no_rejection_if_revise_fails(airflow, retries, status):
+    def revise(context, comment):
+        raise ConnectionError
+
+    run = Review(airflow, "Sorry", revise=revise, retries=retries, retry_delay=0)
+    run.send("ada", "Reject")
+    assert status in run.open("bob").text
+    assert "without a recorded outcome" in open_record(run).text
+
+
+@pytest.mark.full
+def test_the_comparison_with_before_is_not_called_an_attachment(airflow):
+    def revise(context, comment):
+        return Question(result="Pay 30", before="Pay 10")
+
+    run = Review(airflow, Question(result="Pay 20", before="Pay 10"), revise=revise)
+    run.send("ada", "Reject")
+    changes = read_changes(run.open("bob"))
+    assert "Not compared: the text that the result replaces." in changes
+    assert "Attachments that" not in changes

@@ -32,6 +32,7 @@ _FIXED_TEXTS = {
         "This request is not open. Its task has failed, and continues it when it is retried.",
     ),
     "revising": ("Changes requested", "Changes were requested. The next draft is being prepared."),
+    "revision_failed": ("Task failed", "Changes were requested, but the task failed before the next draft."),
     "not_created": ("Not open", "This task has not created a request yet."),
     "failed_unasked": ("Not asked", "This task failed before asking."),
     "finished_unasked": ("Not asked", "This task finished without asking."),

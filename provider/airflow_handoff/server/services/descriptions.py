@@ -16,7 +16,7 @@ from airflow_handoff._store.audit_log import AnyLogEntry
 from airflow_handoff._store.records import RequestRow
 from airflow_handoff.hitl.presentation.description import Circumstances, Description, describe_request
 from airflow_handoff.hitl.presentation.status import Ending, Reply, list_replies
-from airflow_handoff.hitl.question import APPROVE, Question, Respondent, Vote
+from airflow_handoff.hitl.question import APPROVE, REJECT, Question, Respondent, Vote
 from airflow_handoff.hitl.seating import seat_votes
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.verdict import Approved, Counted, Rejected
@@ -27,6 +27,7 @@ from airflow_handoff.server.services.audit.requests import (
     convert_voters,
     read_task_requests,
 )
+from airflow_handoff.server.services.audit.round_entries import has_requested_changes
 from airflow_handoff.server.services.final_corrections import (
     list_final_corrections,
     parse_recorded_result,
@@ -175,6 +176,10 @@ def _build_answered_ending(
     """Return the ending of a request whose row has the last answer."""
     if row.responded_by is None:
         return Ending("answered", chosen_options=row.chosen_options, timedout=True)
+    has_failed = outcome is None and request.record.state == "failed"
+    if has_failed and row.chosen_options == (REJECT,) and has_requested_changes(request.record):
+        reply = Reply(row.responded_by["name"], row.chosen_options, row.responded_at)
+        return Ending("revision_failed", (reply,))
     if outcome is None and isinstance(decision := request.decision_in_row, Counted):
         rules = request.state.policy if request.state and isinstance(decision, Approved) else None
         replies = list_replies(seat_votes(rules, decision.votes) if rules else decision.votes)

@@ -49,6 +49,7 @@ _EXPLAINED_OUTCOMES = (
     "not_opened",
     "run_timed_out",
     "cleared",
+    "revision_failed",
     "task_failed",
     "task_success",
     "task_skipped",

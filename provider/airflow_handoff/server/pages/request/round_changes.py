@@ -21,6 +21,7 @@ from airflow_handoff.hitl.masking import build_form_masker
 from airflow_handoff.hitl.presentation.field_changes import FieldChange, list_field_changes
 from airflow_handoff.hitl.presentation.result import get_correction_field_names, get_description
 from airflow_handoff.hitl.presentation.rounds import describe_objection
+from airflow_handoff.hitl.presentation.unified_diff import DIFF_FILE_NAME
 from airflow_handoff.hitl.question import drop_comment
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.vote_rounds import find_starting_vote, list_starting_rejections
@@ -169,9 +170,15 @@ def _compare_attachments(state: RequestState, snapshot: entries.Snapshot | None)
     old = {(file.name, file.sha256) for file in snapshot.attachments}
     new = {(file.name, file.sha256) for file in state.attachments}
     names = sorted({name for name, _ in old ^ new})
+    skipped = ""
+    if DIFF_FILE_NAME in names and state.result:  # The task derives it from the result and ``before``.
+        names.remove(DIFF_FILE_NAME)
+        skipped = "the text that the result replaces"
     if not names:
-        return _Comparison()
-    return _Comparison(note=f"Attachments that were added, changed or removed: {join_with_and(names)}.")
+        return _Comparison(skipped=skipped)
+    return _Comparison(
+        skipped=skipped, note=f"Attachments that were added, changed or removed: {join_with_and(names)}."
+    )
 
 
 def _describe_masks(state: RequestState, old: dict[str, Any], new: dict[str, Any]) -> str:

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from airflow_handoff._schema import entries
 from airflow_handoff._store import audit_log
 from airflow_handoff._store.audit_log import AnyLogEntry
-from airflow_handoff._store.records import TaskKey
+from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.hitl.question import REJECT
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.vote_rounds import find_starting_vote
@@ -23,6 +23,14 @@ def read_starting_entry(task_key: TaskKey, state: RequestState) -> entries.Answe
     voter = entries.Voter(name=vote.respondent.name, options=list(vote.chosen_options), at=vote.responded_at)
     entry = effects.find_vote_entry(voter, answers)
     return entry.details if entry else None
+
+
+def has_requested_changes(record: RequestRecord) -> bool:
+    """Return whether the last answer to a task has asked for a new draft. Blocks on the database."""
+    answers = reading.read_entries_by_kind(record.task_key, entries.Answer, limit=5_000)
+    if not answers:
+        return False
+    return answers[-1].details.requests_changes
 
 
 def find_revised_rejections(log_entries: Sequence[AnyLogEntry]) -> set[int]:
