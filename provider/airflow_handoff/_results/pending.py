@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from airflow_handoff._results import corrections, display, transport
+from airflow_handoff._results.modelform import to_form_value
 from airflow_handoff._results.table import ResultTable
 from airflow_handoff._results.table_release import PatchedTable
 from airflow_handoff._results.values import build_diff, is_frame
@@ -127,6 +128,8 @@ class PendingResult:
     def _get_form_values(self, result: Any) -> dict[str, Any]:
         if not self.fields:
             return {}
+        if self.result is None:  # One field replaces it as a whole, even with a model or a dictionary.
+            return {display.VALUE_FIELD: to_form_value(result)}
         return corrections.get_form_values(result, self.fields, self._table_field)
 
 

@@ -10,7 +10,17 @@ from typing import Any
 
 from airflow.sdk import Param
 
-from airflow_handoff._results import corrections, display, keys, masking, overflow, queries, table, transport
+from airflow_handoff._results import (
+    corrections,
+    display,
+    keys,
+    masking,
+    overflow,
+    queries,
+    table,
+    transport,
+    unions,
+)
 from airflow_handoff._results.before_fields import BeforeFields, has_fields
 from airflow_handoff._results.options import Names, ResultOptions, list_names
 from airflow_handoff._results.table import BEFORE_LABEL, RESULT_LABEL, ResultTable
@@ -55,6 +65,9 @@ class Proposal:
         """
         result = queries.convert_driver_rows(result, RESULT_LABEL)
         before = queries.convert_driver_rows(before, BEFORE_LABEL)
+        options = unions.narrow_options(options, result)
+        if unions.is_result_missing(result, options.hint):
+            before = None
         try:
             return _ProposalBuilder(body, options).build_proposal(result, before)
         except InvalidQuestion:

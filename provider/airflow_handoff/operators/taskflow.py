@@ -9,7 +9,7 @@ import inspect
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from functools import partial
-from types import SimpleNamespace, UnionType
+from types import SimpleNamespace
 from typing import (
     TYPE_CHECKING,
     Any,
@@ -17,8 +17,6 @@ from typing import (
     NoReturn,
     Union,
     cast,
-    get_args,
-    get_origin,
     get_type_hints,
 )
 
@@ -30,7 +28,7 @@ from airflow_handoff._request import arguments, dagchecks
 from airflow_handoff._request.coroutines import await_result
 from airflow_handoff._request.expansion import build_index_matcher
 from airflow_handoff._request.function_arguments import select_context_values
-from airflow_handoff._results import held, modelform, outputs
+from airflow_handoff._results import held, modelform, outputs, unions
 from airflow_handoff._results.form_models import FilledForm
 from airflow_handoff._results.held import HeldResult, ResultChanged, StoredProposal
 from airflow_handoff._results.options import ResultOptions
@@ -81,6 +79,7 @@ _UNSET: Any = object()
 _NOT_REVISED_NOTICE = (
     "Asked again: the revision did not replace the result, so it is computed and shown anew."
 )
+_NO_RESULT_BODY = "The task has produced no result."
 _FORM_AND_PARAMS_ERROR = (
     '"form" and "params" both describe the form. Move the fields from "params" into "form".'
 )
@@ -438,8 +437,8 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         """
         question_fields = enforcement.drop_enforced_arguments(self, question_fields)
         result = question_fields["result"]
-        result_types = _list_union_members(resolve_return_annotation(self.python_callable))
-        if isinstance(result, BaseModel) and type(result) not in result_types:
+        hint = resolve_return_annotation(self.python_callable)
+        if isinstance(result, BaseModel) and type(result) not in unions.list_members(hint):
             raise InvalidQuestion(
                 f"{self.python_callable.__qualname__} returns a {type(result).__qualname__}. Annotate "
                 f"it with `-> {type(result).__qualname__}`, or `-> {type(result).__qualname__} | Question`, "
@@ -451,6 +450,8 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         overrides = {name: value for name, value in question_fields.items() if name != "before"}
         if self.edit or stored_proposal.proposal.table:
             overrides["form"] = _build_review_form(runner, question_fields, stored_proposal)
+        if body is None and unions.is_result_missing(result, hint):
+            overrides["body"] = _NO_RESULT_BODY
         shown_result = stored_proposal.shown_result
         is_text = isinstance(result, str)
         form_shows_result = self.edit is True and not is_text
@@ -503,6 +504,8 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
                 return state.replace_question(new_question, held=digest.hash_value(value=None))
             self._check_body_is_result(state, rejected_result, changes.get("body"))
             result = new_question.body
+        if changes.get("body") == _NO_RESULT_BODY:  # A new draft inherits the body of the previous round.
+            del changes["body"]
         if "form" not in changes:
             result_fields = {*held_result.fields, *get_correction_field_names(state)}
             own_fields = {
@@ -710,12 +713,8 @@ def resolve_return_annotation(function: Callable[..., Any]) -> Any:
         ]
     except Exception:  # The annotation may be missing, or use a name imported only under TYPE_CHECKING.
         return None
-    members = _list_union_members(hint)
+    members = unions.list_members(hint)
     result_types = tuple(member for member in members if member is not Question)
     if Question in members and result_types:
         return Union[result_types]  # noqa: UP007 - the operator takes no tuple
     return hint
-
-
-def _list_union_members(hint: Any) -> tuple[Any, ...]:
-    return get_args(hint) if get_origin(hint) in (Union, UnionType) else (hint,)

@@ -45,6 +45,49 @@ def test_a_model_outside_the_union_is_refused(driver, annotation):
     assert "-> Reply" in Approval(driver, Reply(text="Hi"), annotation).problem
 
 
+@pytest.mark.parametrize("result", [None, Refusal(reason="No"), "No"], ids=repr)
+@pytest.mark.parametrize(
+    ("member", "arguments"),
+    [
+        (Reply, {"edit": ["text"]}),
+        (dict, {"edit": "text"}),
+        (list[Reply], {"row_key": "text", "allow_exclude": True}),
+    ],
+)
+def test_the_names_of_another_member_are_ignored(driver, result, member, arguments):
+    """The request opens without their inputs."""
+    approval = Approval(driver, result, member | Refusal | str | None, **arguments)
+    assert not approval.state.question.form
+    assert approval.approve().released == result
+
+
+@pytest.mark.parametrize(
+    ("result", "annotation"), [(Reply(text="Hi"), Reply | str), ({"text": "Hi"}, dict | None)]
+)
+def test_a_name_of_no_member_is_refused(driver, result, annotation):
+    """It is probably misspelled."""
+    assert "txet" in Approval(driver, result, annotation, edit=["txet"]).problem
+
+
+def test_a_round_without_a_result_says_so(driver):
+    """The next round has its form again."""
+    drafts = iter([None, Reply(text="Third")])
+    arguments = {"revise": lambda context, comment: Question(result=next(drafts)), "max_rounds": 3}
+    approval = Approval(driver, Reply(text="First"), Reply | None, edit=["text"], **arguments)
+    for lacks_result in (True, False):
+        approval.outcome = driver.answer(approval.task, "Reject", suspended=approval.outcome)
+        question = approval.state.question
+        assert ("no result" in question.body, "text" not in question.form) == (lacks_result, lacks_result)
+    assert approval.approve(text="Edited").released == Reply(text="Edited")
+
+
+@pytest.mark.parametrize("cls", [Reply, dict])
+def test_an_approver_writes_the_missing_result(driver, cls):
+    """The second approver confirms it."""
+    approval = Approval(driver, None, cls | None, edit=True, required_approvals=2)
+    assert approval.approve(value={"text": "By hand"}).approve("bob").released == cls(text="By hand")
+
+
 def test_revise_is_awaited(driver):
     """It may return another member of the union."""
 
