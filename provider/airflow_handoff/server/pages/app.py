@@ -110,7 +110,7 @@ def _render_request_page(
     if "form" in page and not page["read_only"]:
         page["poll_url"] = changes.build_poll_url(request, stored_request)
         is_awaited = page["disabled"].is_awaited and not receipt.has_latest_answer(stored_request, user)
-        if is_awaited and _POLL_HEADER not in request.headers:
+        if is_awaited and _is_opened_by_user(request):
             page["is_taken"] = Reviewer(user).reserve_request(stored_request)
     return render_page(
         request,
@@ -119,6 +119,11 @@ def _render_request_page(
         page=page,
         **users.build_header_context(user),
     )
+
+
+def _is_opened_by_user(request: Request) -> bool:
+    """Return whether a page will be shown. A script may poll it, and a body can name it as an image."""
+    return _POLL_HEADER not in request.headers and request.headers.get("sec-fetch-dest") != "image"
 
 
 @router.get("/answer")

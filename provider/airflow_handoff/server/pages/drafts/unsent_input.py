@@ -38,6 +38,9 @@ class UnsentInput(NamedTuple):
     lines: Sequence[str] = ()
     texts: Sequence[Edit] = ()
 
+    def __bool__(self) -> bool:
+        return bool(self.lines or self.texts)
+
 
 class _Input(NamedTuple):
     """One input as a page has rendered it.

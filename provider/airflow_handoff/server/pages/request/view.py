@@ -114,7 +114,7 @@ def build_page(
     if isinstance(error, ConfirmationRequired | NotSavedYet):
         error = None
     if form_data and status.kind != "pending":
-        page["unsent"] = collect_unsent_input(request, form_data)
+        page |= _build_closed_input(page, form_data)
     if row is None:
         return page
     files = content.read_request_files(request)
@@ -148,6 +148,15 @@ def build_page(
         )
         page["comments"] = [entry for entry in page["timeline"] if entry.comment and not entry.is_invalid]
     return page
+
+
+def _build_closed_input(page: dict[str, Any], form_data: forms.FormData) -> dict[str, Any]:
+    """Give back the input for a request that is not pending. A button such as Back has no error to show."""
+    unsent = collect_unsent_input(page["request"], form_data)
+    if not unsent or page.get("notice") or page.get("retry"):
+        return {"unsent": unsent}
+    notice = {"kind": "warning", "title": "This request is no longer waiting for an answer."}
+    return {"unsent": unsent, "notice": notice}
 
 
 def _describe_next_steps(request: StoredRequest, outlook: Outlook) -> list[Part]:

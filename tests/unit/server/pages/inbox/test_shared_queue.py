@@ -233,7 +233,8 @@ async def test_links_readers_and_polls_reserve_nothing(api, dag_id):
         page = await open_url(api, url, "viewer")
         assert "Buy it?" in page.text
         assert "request-changed" not in page.text
-    assert (await api.call("GET", path, headers={"Handoff-Poll": "1"})).is_success
+    for headers in ({"Handoff-Poll": "1"}, {"Sec-Fetch-Dest": "image"}):
+        assert (await api.call("GET", path, headers=headers)).is_success
     assert variables.read_from_database(VARIABLE) is None
 
 

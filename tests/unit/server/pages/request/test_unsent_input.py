@@ -104,6 +104,7 @@ async def test_an_expired_link_offers_the_input(api, dag_id, monkeypatch):
     monkeypatch.setattr(link, "datetime", Tomorrow)
     refusal = await send(api, "/handoff/link", form_of(page) | TYPED, user=None)
     assert (refusal.status_code, read_boxes(refusal)) == (410, [LETTER, COMMENT])
+    assert 'target="_blank"' in refusal.text
 
 
 @pytest.mark.asyncio
@@ -124,6 +125,15 @@ async def test_a_disabled_checkbox_is_no_edit(api, dag_id):
     page = await api.call("GET", address(dag_id), user="viewer")
     response = await send(api, address(dag_id), form_of(page) | {"go": "back"}, "viewer")
     assert (response.status_code, 'id="unsent"' in response.text) == (200, False)
+
+
+@pytest.mark.asyncio
+async def test_going_back_to_a_closed_request_explains_the_input(api, dag_id, monkeypatch):
+    linked(dag_id, asked=build_question())
+    page = await api.call("GET", address(dag_id))
+    await cause_refusal("finished", api, dag_id, monkeypatch)
+    response = await send(api, address(dag_id), form_of(page) | {"field-0": LETTER, "go": "back"})
+    assert (read_boxes(response), 'id="notice"' in response.text) == ([LETTER], True)
 
 
 def test_an_expired_table_offers_its_cells_without_masked_ones(monkeypatch):
