@@ -105,7 +105,7 @@ def test_retry_that_fails_says_so_and_repeats_the_input(airflow, monkeypatch, ch
     page = run.answer("bob", "Reject", channel=channel)
     run.clear() if event == "cleared" else run.approve("cleo")
     text = send_again(airflow, user, page, comment=["Wrong account"]).text
-    assert ("Your answer was not saved." in text, "Comment: Wrong account" in text) == (True, True), text
+    assert ("Your answer was not saved." in text, "Wrong account</textarea>" in text) == (True, True), text
 
 
 def test_timeline_shows_when_a_delayed_vote_was_sent(airflow):

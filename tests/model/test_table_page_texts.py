@@ -87,7 +87,8 @@ def test_a_table_from_the_inbox_stays_open_with_a_receipt(airflow, monkeypatch):
         page = summary.press("Approve")
     assert "You approved 8 of 9 rows. Your approval is saved, and has not been counted yet." in page.text
     assert "Waiting for Bob Example, 1 of 2. Amount 84.00" in page.text
-    assert find_link(page, "Next request").endswith(url.partition("&list=")[2])
+    position = url.partition("&list=")[2].replace("%26left%3D1", "")
+    assert find_link(page, "Next request").endswith(position)
     airflow.advance(run.dag_id)
     assert "You approved 8 of 9 rows. Your approval has counted. Waiting for Bob" in run.open("ada").text
     assert "You approved" not in run.open("bob").text
