@@ -119,6 +119,7 @@ first-question-vanishes: &vanished
   <<: *unread
   runs: [[{subject: "Exceed the limit?", body: A}, B], [B]]
   ask: {error: its name changed}
+reordered-questions-name-the-remedy: {<<: *vanished, error: ask before you start them}
 vanished-question-cannot-be-ignored: {<<: *vanished, catches: true}
 last-item-leaves-the-list: {<<: *unread, runs: [[A, B], [A, B], [A]], used: [A]}
 

@@ -62,6 +62,8 @@ func (r *replay) checkEarlyOutcome(err error) error {
 	return err
 }
 
+const orderRemedy = "If concurrent calls can change their order, ask before you start them."
+
 // checkUnreadAnswers reports the answers that the function has not asked for again. A strict one may fail the task.
 func (r *replay) checkUnreadAnswers(mayFail bool) error {
 	for index, answer := range r.answers {
@@ -70,8 +72,8 @@ func (r *replay) checkUnreadAnswers(mayFail bool) error {
 		}
 		recorded, _ := answer.(object)
 		event, _ := recorded["event"].(object)
-		text := fmt.Sprintf("Question %d (%q) is no longer asked, so its answer [%s] was not read. %s", index+1,
-			recorded["subject"], strings.Join(listChosenOptions(event), ", "), changeRemedy)
+		text := fmt.Sprintf("Question %d (%q) is no longer asked, so its answer [%s] was not read. %s %s", index+1,
+			recorded["subject"], strings.Join(listChosenOptions(event), ", "), changeRemedy, orderRemedy)
 		if mayFail && isStrict(answer) {
 			return Fail(text)
 		}
@@ -145,8 +147,8 @@ func (c *Context) checkQuestion(recorded object, question Question, allowsReword
 			return c.questionError
 		}
 		return fmt.Errorf("question %d changed from %q to %q: a task must ask the same questions in the same order "+
-			"each time it runs. If concurrent calls can change their order, ask before you start them. %s",
-			c.replayedCount, recorded["subject"], question.Subject, changeRemedy)
+			"each time it runs. %s %s",
+			c.replayedCount, recorded["subject"], question.Subject, orderRemedy, changeRemedy)
 	}
 	digest := computeDigest(question)
 	if content := getContent(recorded); content == nil || content["digest"] == digest {

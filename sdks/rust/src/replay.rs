@@ -12,6 +12,7 @@ const ANSWERS: &str = "handoff_sdk_answers";
 const SUBJECT: &str = "handoff_sdk_subject";
 const CONTENT: &str = "handoff_sdk_content";
 const RESUME: &str = "handoff_sdk_resume";
+const ORDER_REMEDY: &str = "If concurrent calls can change their order, ask before you start them.";
 const REMEDY: &str =
     "Read data that can change only once, and keep it in the task state store (ctx.state()).";
 
@@ -72,7 +73,7 @@ impl Replay {
     fn report_unread_answers(&self, may_fail: bool) -> Option<String> {
         for (index, answer) in self.answers.iter().enumerate().skip(self.used) {
             let text = format!(
-                "Question {} ({:?}) is no longer asked, so its answer [{}] was not read. {REMEDY}",
+                "Question {} ({:?}) is no longer asked, so its answer [{}] was not read. {REMEDY} {ORDER_REMEDY}",
                 index + 1,
                 get_subject(answer),
                 list_chosen_options(answer).join(", ")
@@ -114,8 +115,7 @@ impl Replay {
             }
             return Err(TaskError::message(format!(
                 "question {} changed from {earlier_subject:?} to {:?}: a task must ask the same questions in \
-                 the same order each time it runs. If concurrent calls can change their order, ask before \
-                 you start them. {REMEDY}",
+                 the same order each time it runs. {ORDER_REMEDY} {REMEDY}",
                 index + 1,
                 question.subject
             )));

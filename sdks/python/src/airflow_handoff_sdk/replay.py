@@ -19,6 +19,7 @@ _SUBJECT = "handoff_sdk_subject"
 _CONTENT = "handoff_sdk_content"
 _RESUME = "handoff_sdk_resume"
 _REMEDY = "Read data that can change only once, and keep it in the task state store (ctx.state)."
+_ORDER_REMEDY = "If concurrent calls can change their order, ask before you start them."
 
 
 def describe_content(subject: str, body: str | None, options: Sequence[str]) -> dict[str, Any]:
@@ -77,7 +78,7 @@ class Replay:
             options = ", ".join(map(str, answer["event"].get("chosen_options") or ()))
             text = (
                 f"Question {position} ({answer['subject']!r}) is no longer asked, so its answer [{options}] "
-                f"was not read. {_REMEDY}"
+                f"was not read. {_REMEDY} {_ORDER_REMEDY}"
             )
             if may_fail and _is_strict(answer):
                 raise Fail(text)
@@ -96,8 +97,7 @@ class Replay:
             self._fail_for_strict_answer()
             raise SdkError(
                 f"question {self.used + 1} changed from {answer['subject']!r} to {subject!r}: a task "
-                "must ask the same questions in the same order each time it runs. If concurrent calls can "
-                f"change their order, ask before you start them. {_REMEDY}"
+                f"must ask the same questions in the same order each time it runs. {_ORDER_REMEDY} {_REMEDY}"
             )
         self.used += 1
         self.shown_digests.append(content["digest"])
