@@ -36,8 +36,13 @@ def test_registry_lists_modules_that_patch_airflow() -> None:
     assert registered <= set(sources)
     # The Slack relay handles signals in its own process, which does not run Airflow.
     # coordinators.base replaces the constructor of its own attrs subclasses, not an Airflow class.
-    # hitl.markdown configures its own parser.
-    assert patching - registered <= {"client.slack_relay", "coordinators.base", "hitl.presentation.markdown"}
+    # The two presentation modules configure their own Markdown parsers.
+    assert patching - registered <= {
+        "client.slack_relay",
+        "coordinators.base",
+        "hitl.presentation.markdown",
+        "hitl.presentation.hidden_words",
+    }
 
 
 def test_doctor_reports_only_missing_members(monkeypatch: pytest.MonkeyPatch) -> None:
