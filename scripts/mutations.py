@@ -93,6 +93,8 @@ MUTATIONS = {
 
 _TABLES = ("tests/unit/guards",)
 _READS = ("tests/model/test_read_access.py", "-k")
+_DRAFTS = ("tests/model/test_rounds.py", "-k")
+_ROUNDS = ("tests/model/test_round_channels.py", "-k")
 _RETRIES = ("tests/model/test_changing_retries.py", "-k")
 _STARTS = ("tests/model/test_start_check.py", "-k")
 _FAILURES = ("tests/model/test_guard_failures.py", "-k")
@@ -106,6 +108,21 @@ TESTS = {
     # Retries
     "rule-overrides-users": ("    return not events\n", "    return True\n", (*_RETRIES, "rule_does_not")),
     "overtaken-approval-decides": ("and event in assessment.overtaken", "and False", (*_RETRIES, "veto")),
+    # Drafts and rounds
+    "draft-with-secret-stored": ("if _has_masked_values(state, fields):", "if False:", (*_DRAFTS, "secret")),
+    "draft-stored-unencrypted": ("    if _may_store_drafts():", "    if True:", (*_DRAFTS, "fernet_key")),
+    "changed-draft-restored": ("if not state.has_digest(draft.digest):", "if False:", (*_DRAFTS, "digest")),
+    "retry-forgets-final-rejection": ('"final": bool(details.final)', '"final": False', (*_ROUNDS, "final")),
+    "previous-body-unmasked": (
+        "masked_body = secrets.redact_in_task(get_description(state))",
+        "masked_body = get_description(state)",
+        (*_ROUNDS, "previous_body"),
+    ),
+    "download-has-typed-secret": (
+        "shows_typed_secrets=False",
+        "shows_typed_secrets=True",
+        (*_ROUNDS, "download"),
+    ),
     # Edits
     "moved-item-runs": (
         "if index == literal_index:",
