@@ -24,7 +24,9 @@ _TABLE_SYNTAX = re.compile(r"[\s|\\>]")
 #: The Airflow UI draws these code blocks. They can have comments, and a diagram can have images.
 _DRAWN_LANGUAGES = ("math", "mermaid")
 #: A footnote, a formula, or ranges that read as a strikethrough, which only the Airflow UI knows.
-_AIRFLOW_SYNTAX = re.compile(r"\[\^[^\[\]]+\]:|\$\$|\w~\w[^~]*\w~\w")
+_AIRFLOW_SYNTAX = re.compile(r"\[\^[^\[\]]+\]:|\$\$|~\w[^~]*\w~\w")
+#: A text without any of these needs no parsing.
+_SIGN_OF_AIRFLOW_MARKUP = re.compile(rf"[<\[$~]|\d[.)](?!\S)|{'|'.join(_DRAWN_LANGUAGES)}")
 #: A list renders each of its results several times.
 _CACHED_TEXTS = 128
 
@@ -57,7 +59,7 @@ def hides_words(text: str) -> bool:
 @functools.lru_cache(_CACHED_TEXTS)
 def is_unsafe_in_airflow(text: str) -> bool:
     """Return whether a text has markup that only the Airflow UI would drop or load."""
-    if not re.search(rf"[<\[$~]|{'|'.join(_DRAWN_LANGUAGES)}", text):
+    if not _SIGN_OF_AIRFLOW_MARKUP.search(text):
         return False
     return any(map(_is_dropped_or_loaded, _walk_tokens(_get_parser(html=True).parse(text))))
 
@@ -74,8 +76,11 @@ def _is_dropped_or_loaded(token: Token) -> bool:
             return True
         case "fence":
             return token.info.strip().startswith(_DRAWN_LANGUAGES)
-        case "text":
-            return bool(_AIRFLOW_SYNTAX.search(token.content))
+        case "ordered_list_open":  # The Airflow UI starts every list at 1.
+            return "start" in token.attrs
+        case "inline":  # A strikethrough can span line breaks and emphasis.
+            text = "".join(part.content for part in token.children or () if part.type == "text")
+            return bool(_AIRFLOW_SYNTAX.search(text))
     return False
 
 
@@ -104,6 +109,8 @@ def _has_accidental_markup(parts: Sequence[Token]) -> bool:
     texts = ["", *(part.content if part.type == "text" else "" for part in parts), ""]
     for part, before, after in zip(parts, texts, texts[2:], strict=False):
         if part.type in ("em_open", "strong_open") and _OPERAND.match(before[-1:]):
+            return True
+        if part.type == "em_open" and before.endswith("(") and after.startswith(")"):  # SQL's count(*)
             return True
         if part.type in ("em_close", "strong_close") and before[-1:].isdigit() and after[:1].isdigit():
             return True

@@ -44,6 +44,9 @@ def build_state(text, body=None):
         r"See C:\temp\_4711",
         "&#8238;4711",
         "10~20 or 30~4711",
+        "3~5 days,\n**price** 10~4711 EUR",
+        "About ~5 days and 10~4711 EUR",
+        "SELECT count(*), sum(*) FROM t4711",
         "3. Mai\n4711. Mai",
         f"{'>' * 25} 4711",
         "![4711](https://elsewhere.example/a.png)",
@@ -62,11 +65,19 @@ def test_every_word_can_be_read_in_every_channel(text):
     assert "4711" in render_text(result.render_message_body(state))
 
 
+@pytest.mark.parametrize("text", ["Your appointment:\n\n17. Mai", "1) Open it.\n\nThen\n\n2) Close it."])
+def test_a_list_keeps_its_first_number(text):
+    """Airflow's tab would start it at 1, whereas the page can format it."""
+    state = build_state(text)
+    assert result.render_full_body(state) == f"```\n{text}\n```"
+    assert "<ol start=" in render_html(result.render_result(state.result, result.ENGLISH), on_page=True)
+
+
 @pytest.mark.parametrize(
     "text",
     [
         "",
-        "# Sales\n\n**Up** by 3 < 5 &amp; $20 or $30\n\n- [x] done\n\n1. a\n1. b\n\nThen\n\n4. c\n5. d",
+        "# Sales\n\n**Up** by 3 < 5 &amp; $20 or $30\n\n- [x] done\n\n1. a\n1. b\n\nThen\n\n1. c\n2. d",
         "Use `<b>` or\n\n```html\n<b>![a](https://a.example)</b>\n```",
         "<https://a.example> <kim@a.example> [Terms](https://a.example/t)",
         r"我们**很**抱歉 (*really*), __Note__: user\_id, **API**s, 2 * 3, `2*15*3`",

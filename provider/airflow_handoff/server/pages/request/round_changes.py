@@ -102,7 +102,7 @@ def _join_notes(parts: Sequence[_Comparison]) -> str:
     if skipped := [part.skipped for part in parts if part.skipped]:
         notes.append(f"Not compared: {join_with_and(skipped)}.")
     if not notes and not any(part.texts or part.fields for part in parts):
-        return "No changed value was found. Not compared: which fields the form has, and their rules."
+        return "No changed value was found. Not compared: which fields the form has, and their validation."
     return " ".join(notes)
 
 
