@@ -16,10 +16,10 @@ from airflow_handoff.hitl.presentation.checklist import NameFormatter
 from airflow_handoff.hitl.presentation.description import Description
 from airflow_handoff.hitl.presentation.rounds import describe_objection
 from airflow_handoff.hitl.presentation.text import escape_markdown, truncate_at_word
-from airflow_handoff.hitl.question import APPROVED_OUTCOMES, Respondent, drop_comment
+from airflow_handoff.hitl.question import APPROVED_OUTCOMES, Respondent, Vote, drop_comment
 from airflow_handoff.hitl.state import InvalidAnswer, RequestState
 from airflow_handoff.hitl.tables import authors
-from airflow_handoff.hitl.vote_rounds import find_starting_vote, list_current_votes
+from airflow_handoff.hitl.vote_rounds import find_starting_vote, list_current_votes, list_starting_rejections
 from airflow_handoff.hitl.votes import describe_cast_votes, explain_unneeded_approval
 
 if TYPE_CHECKING:
@@ -274,13 +274,17 @@ def _describe_closing(state: RequestState, event: Mapping[str, Any]) -> Announce
 
 
 def _announce_round(state: RequestState) -> tuple[str, ...]:
-    """Name the round, and quote the rejection that started it."""
-    rejection = find_starting_vote(state)
-    if rejection is None:
+    """Name the round, and quote the rejections that started it."""
+    rejections = list_starting_rejections(state)
+    if not rejections:
         return ()
+    return (f"This is round {state.round}.", *map(_quote_rejection, rejections))
+
+
+def _quote_rejection(rejection: Vote) -> str:
     name = rejection.respondent.name if rejection.respondent else "A reviewer"
     ending = f": {rejection.comment}" if rejection.comment else "."
-    return (f"This is round {state.round}.", f"{name} {describe_objection(rejection)}{ending}")
+    return f"{name} {describe_objection(rejection)}{ending}"
 
 
 def _find_last_invalid_answer(state: RequestState) -> InvalidAnswer | None:

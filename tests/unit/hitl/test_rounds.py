@@ -17,6 +17,7 @@ from airflow_handoff.hitl.presentation.result import ENGLISH
 from airflow_handoff.hitl.question import FINAL_KEY, Answer, FormField, Question, Respondent
 from airflow_handoff.hitl.rounds import list_comments
 from airflow_handoff.hitl.state import InvalidAnswer, RequestState, Revisions, ShownResult
+from airflow_handoff.hitl.tables.authors import list_form_corrections
 from airflow_handoff.hitl.transitions import record_previous_draft
 from airflow_handoff.hitl.validation import Refused
 from airflow_handoff.hitl.verdict import Counted, Rejected, Revised, apply_decision, evaluate_event
@@ -31,6 +32,8 @@ ACTIONS = {
     "rejects": ("Reject", {FINAL_KEY: True}),
     "approves": ("Approve", {}),
     "corrects": ("Approve", {"text": "corrected"}),
+    "raises": ("Approve", {"text": "Dear Kim,\nwe refund 200 EUR."}),
+    "greets": ("Approve", {"text": "Hello Kim,\nwe refund 200 EUR."}),
     "approves-finally": ("Approve", {FINAL_KEY: True}),
     "sends-text": ("Reject", {FINAL_KEY: "false"}),
 }
@@ -186,7 +189,8 @@ def test_a_removed_result_is_named():
     ("users", "steps", "fact"),
     [
         ("ada bob", "ada corrects", "the review, because only one vote is left"),
-        ("ada bob", "ada changes", "new draft (2 rounds left) once 2 reviewers"),
+        ("ada bob", "ada changes", "new draft (2 rounds left), because changes have already been"),
+        ("ada bob", "ada rejects", "new draft (2 rounds left) once 2 reviewers"),
         ("ada bob", "ada changes, bob changes, ada changes, bob changes", "the last round"),
         ("ada bob cleo", "ada corrects", "new draft (2 rounds left) once 2 reviewers"),
     ],
@@ -208,6 +212,19 @@ def test_a_message_quotes_only_the_vote_that_started_the_round():
     """The approval that a correction has discarded is no objection."""
     news = list_news(play("cleo changes, ada approves, bob corrects")[0], "ada")
     assert [line for line in news if "asked for" in line] == ["cleo asked for changes: cleo changes"]
+
+
+def test_a_message_quotes_every_rejection_that_the_round_needed():
+    """Without Ada's request, Bob's final rejection would not explain the new draft."""
+    news = list_news(play("ada changes, bob rejects", required_rejections=2)[0], "cleo")
+    assert news[1:3] == ("ada asked for changes: ada changes", "bob rejected the previous draft: bob rejects")
+
+
+def test_each_correction_of_a_long_text_names_its_own_author():
+    """Bob has changed only the greeting."""
+    state, _ = play("ada raises, bob greets")
+    first, second = list_form_corrections(state)
+    assert (first.by, first.before, second.by, second.before) == ("ada", "draft", "bob", first.after)
 
 
 def test_an_invalid_answer_does_not_replace_the_announcement_of_a_later_round():

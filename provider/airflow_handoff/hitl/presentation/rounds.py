@@ -27,6 +27,12 @@ def _is_new_draft_out_of_reach(state: RequestState) -> bool:
     return count_outstanding_votes(state.policy, state.votes, state.level) == 1
 
 
+def _is_ending_out_of_reach(state: RequestState) -> bool:
+    """Return whether even a final rejection starts the next round, because of requests for changes."""
+    final_count = sum(vote.final for vote in state.votes)
+    return _is_next_rejection_deciding(state) and final_count + 1 < state.required_rejections
+
+
 def _describe_rejections(state: RequestState | None, *, has_two_buttons: bool, has_voted: bool) -> str:
     """Explain what a vote against the draft does, if the request has rounds."""
     if state is None or state.policy is None or state.policy.max_rounds == 1:
@@ -40,7 +46,11 @@ def _describe_rejections(state: RequestState | None, *, has_two_buttons: bool, h
             f"{subject} the review, because only one vote is left and a new draft needs {required} votes "
             "against this one."
         )
-    effect = f"asks for a new draft ({format_count_with_noun(state.rounds_left, 'round')} left)"
+    new_draft = f"a new draft ({format_count_with_noun(state.rounds_left, 'round')} left)"
+    if not has_voted and _is_ending_out_of_reach(state):
+        subject = "“Request changes” and “Reject” both ask" if has_two_buttons else "Reject asks"
+        return f"{subject} for {new_draft}, because changes have already been requested."
+    effect = f"asks for {new_draft}"
     ending = "ends the review"
     if required > 1:
         effect += f" once {required} reviewers have requested changes or rejected"

@@ -42,9 +42,29 @@ def list_form_corrections(
         if name not in omitted
     }
     current = {name: new for vote in votes for name, (_, new) in vote.changed.items()}
-    return _attribute_corrections(
+    corrections = _attribute_corrections(
         current, votes, lambda values: correction.find_corrections(form, original, values, redact)
     )
+    return [step for change in corrections for step in _split_by_author(change, votes, form, redact)]
+
+
+def _split_by_author(
+    change: Correction, votes: Sequence[Vote], form: correction.Form, redact: Redact
+) -> list[Correction]:
+    """Return each user's own correction of a long text, so that none is blamed for another's words."""
+    correcting_votes = [vote for vote in votes if vote.changed]
+    is_long_text = correction.select_compared_texts(change.kind, change.before, change.after) is not None
+    if len(correcting_votes) < 2 or not is_long_text:
+        return [change]
+    steps = [
+        step.attribute_to(vote)
+        for vote in correcting_votes
+        for step in correction.find_corrections(form, *_split_changes(vote), redact)
+        if step.place == change.place
+    ]
+    if len({step.by for step in steps}) < 2:
+        return [change]
+    return steps
 
 
 def list_table_corrections(state: RequestState, review: TableReview) -> list[Correction]:
