@@ -75,6 +75,21 @@ def _restore_items(initial: list[Any], entered: list[Any]) -> list[Any]:
     return items
 
 
+def check_secrets_are_entered(value: Any, path: tuple[str | int, ...] = ()) -> None:
+    """Check a filled form, whose nested secrets were prefilled with asterisks.
+
+    :raises ValueError: If a secret still has them.
+    """
+    if _is_secret(value):
+        if value.get_secret_value() in (_ASTERISKS, _ASTERISKS.encode()):
+            field = ".".join(map(str, path))
+            raise ValueError(f"field {field!r}: enter the secret, because the form has only asterisks.")
+        return
+    parts = enumerate(value) if isinstance(value, list | tuple) else _get_values_by_input_key(value).items()
+    for key, item in parts:
+        check_secrets_are_entered(item, (*path, key))
+
+
 def has_secret(value: object) -> bool:
     """Return whether *value* is or contains a secret type of Pydantic, such as ``SecretStr``."""
     if isinstance(value, list | tuple | set | frozenset):

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import logging
 from collections.abc import Collection, Mapping
 from typing import Any, get_args
 
@@ -18,6 +19,8 @@ from airflow_handoff._results.form_secrets import has_secret
 from airflow_handoff._results.values import to_jsonable
 from airflow_handoff._schema.keys import XCom
 from airflow_handoff.compat import comms, envelopes
+
+log = logging.getLogger(__name__)
 
 
 def register_field_classes(annotation: Any) -> None:
@@ -64,6 +67,17 @@ def _encode_field(value: Any) -> Any:
         if comms.round_trip_xcom(encoded) == value:
             return encoded
     return to_jsonable(value)
+
+
+def warn_about_taken_keys(ti: Any, names: Collection[str]) -> None:
+    """Log each of these keys of a result whose name an XCom of the request already has."""
+    for name in sorted(names):
+        if comms.pull_from_database(ti, name) is not None:
+            log.warning(
+                "Downstream tasks get Handoff's XCom %r instead of the result's key of that name. Rename the "
+                "key, or pass the whole result.",
+                name,
+            )
 
 
 def push_missing_values(ti: Any, values: Mapping[str, Any]) -> None:

@@ -37,5 +37,7 @@ def push_read_keys(task: Any, context: Context, result: Any, records: Mapping[st
     if task.multiple_outputs and isinstance(result, Mapping):  # Airflow pushes its keys.
         values = {name: value for name, value in values.items() if name not in result}
     elif not task._withholds_keys:
-        values |= outputs.select_result_values(result, names)
+        result_values = outputs.select_result_values(result, names)
+        outputs.warn_about_taken_keys(context["ti"], result_values.keys() & records.keys())
+        values |= result_values
     outputs.push_missing_values(context["ti"], values)

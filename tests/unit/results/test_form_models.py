@@ -29,7 +29,7 @@ from tests.unit.operators.conversations import AskingRun
 from tests.unit.results.row_types import ModelType, published
 
 from airflow_handoff.compat import comms
-from airflow_handoff.decorators import ask
+from airflow_handoff.decorators import Question, ask
 from airflow_handoff.hitl.state import RequestState
 
 DECORATORS = ("hitl_entry", "hitl", "hitl_branch", "asking")
@@ -200,3 +200,11 @@ def test_a_secret_in_a_list_stays_with_its_item(driver):
     run.answer("Approve", replicas=[last_replica | {"host": "d"}])
     run.answer("Approve", replicas=[last_replica])
     assert run.result == ["pin-a", "pin-c"]
+
+
+def test_a_decorator_never_passes_on_the_asterisks_of_a_nested_secret(driver):
+    """Its function does not run again, so it cannot keep the secret."""
+    with DAG("d"):
+        operator = task.hitl_entry(task_id="enter", form=Login)(lambda: Question(form=LOGIN))().operator
+    outcome = driver.answer(operator, "OK", pin="typed")
+    assert "'replicas.0.pin'" in RequestState.from_kwargs(outcome.kwargs).refused[-1].reasons[0]

@@ -163,9 +163,10 @@ def test_a_rule_approves_without_votes_or_exclusions(driver):
     assert read_keys(driver, request, "rows votes excluded diff") == [[], [], [], {}]
 
 
-def test_a_key_replaces_no_other_xcom(driver):
+def test_a_key_replaces_no_other_xcom(driver, caplog):
     """Nor can it create one that decides which tasks run."""
     result = {"diff": "own", "votes": "own", "skipmixin_key": "own", "handoff_routing": "own"}
     request = review(result, edit=["diff"], required_approvals=1)
     diff, votes, *reserved = read_keys(driver, request, " ".join(result))
     assert (diff, len(votes), reserved) == ({}, 1, [MISSING, MISSING])
+    assert "XCom 'diff' instead of the result's key" in caplog.text
