@@ -108,12 +108,13 @@ def _drop_blank_lines(old: str, new: str) -> tuple[str, str]:
 
 def _add_prose_preview(preview: Preview, text: str) -> Preview:
     text = text.replace("\r\n", "\n").strip("\n")  # Outer line breaks would be spelled out.
-    excerpt = text[:_MAX_TEXT_CHARS]
+    is_partial = len(text) > _MAX_TEXT_CHARS
+    excerpt = text[:_MAX_TEXT_CHARS].rstrip() if is_partial else text
     lines = [(Prose(excerpt).reveal_hidden(), "")]
     return preview._replace(
         lines=lines,
         is_prose=True,
-        is_partial=len(text) > _MAX_TEXT_CHARS,
+        is_partial=is_partial,
         whitespace=describe_whitespace([excerpt]),
     )
 

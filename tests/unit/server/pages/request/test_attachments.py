@@ -66,3 +66,9 @@ def test_only_a_txt_file_is_prose(preview):
     assert prose.lines == [("Thanks \u2764\ufe0f \n" * 300 + "a[U+202E]b", "")]
     assert "[U+FE0F]" in code.lines[0][0]
     assert (prose.is_partial, code.is_partial) == (False, True)
+
+
+def test_the_space_at_which_a_text_is_cut_is_not_spelled_out(preview):
+    (prose,) = preview({"mail.txt": b"word " * 9000})
+    assert prose.is_partial
+    assert prose.lines[0][0].endswith("word")
