@@ -48,6 +48,7 @@ from airflow_handoff.server.services.users.respondents import find_link_denial
 router = APIRouter()
 _DISABLED_MESSAGE = "Signed links are not enabled. Please log in to answer this request."
 _GONE_MESSAGE = "The request in this link has been answered or replaced, or its Dag run was deleted."
+_NOT_SAVED_MESSAGE = "Your answer was not saved."
 _ENDED_MESSAGE = "This link has expired or was used, or its request has closed."
 
 
@@ -167,6 +168,8 @@ def _verify_link(
         if token:
             client_host = request.client.host if request.client else ""
             _enforce_rate_limit(_INVALID_TOKEN_LIMITER, client_host)
+        if error.expired and answer:
+            raise ApiError(410, f"{_NOT_SAVED_MESSAGE} {error}") from None
         status = 410 if error.expired else 403
         raise ApiError(status, str(error)) from None
     return VerifiedLink(token, claim, SignedUser.from_claim(claim))
@@ -223,7 +226,7 @@ def _load_request_for_form(link: VerifiedLink, form_data: forms.FormData) -> Sto
         return _load_request(link)
     except OutdatedLink as error:
         if "option" in form_data:
-            error.detail = f"Your answer was not saved. {error.detail}"
+            error.detail = f"{_NOT_SAVED_MESSAGE} {error.detail}"
         raise
 
 

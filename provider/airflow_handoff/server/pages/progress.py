@@ -105,12 +105,14 @@ def _build_request_url(request: Request, stored_request: StoredRequest, position
 
 @router.get("/progress")
 def report_progress(request: Request, dag_id: _Identifier, run_id: _Identifier, user: User) -> Response:
-    """Return the user's next request of a run without reserving it, or else whether the run has ended."""
+    """Return the user's next request of a run without reserving it, or else why there is none."""
     position = read_position(request)
     keys = _list_awaiting_keys(user, dag_id, run_id, position)
     if waiting := next_request.find_first_free(user, keys):
         url = _build_request_url(request, waiting, position)
         return JSONResponse({"next": {"url": url, "subject": shorten_text(waiting.question.subject, 120)}})
+    if keys:
+        return JSONResponse({"taken": "Colleagues opened your other requests of this run recently."})
     runs = records.read_runs(run_id, dag_id)
     ending = _ENDINGS.get(runs[0].state) if runs else None
     if ending and apiserver.may_access(user, "GET", "RUN", dag_id):

@@ -102,8 +102,16 @@ def read_field_edits(form_data: forms.FormData, displayed_form: Form | None) -> 
         if not texts and not (rendered.is_checkbox and was_editable):
             continue
         if _compute_checksum(texts) != rendered.checksum and not has_sensitive_key(texts):
-            edits.append(Edit.from_texts(rendered.label, texts))
+            edits.append(_build_edit(rendered, texts))
     return edits
+
+
+def _build_edit(rendered: _Input, texts: Sequence[str]) -> Edit:
+    if rendered.is_checkbox and not texts:
+        return Edit(rendered.label, "not checked")
+    if rendered.is_checkbox and texts == ["true"]:
+        return Edit(rendered.label, "checked")
+    return Edit.from_texts(rendered.label, texts)
 
 
 def _read_signed_inputs(form_data: forms.FormData) -> Mapping[str, _Input]:

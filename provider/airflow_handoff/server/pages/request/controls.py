@@ -532,7 +532,8 @@ def quote_texts(texts: Sequence[str]) -> str:
 
 def describe_conflict(label: str, entered_texts: Sequence[str], current_texts: Sequence[str] | None) -> str:
     """Explain that a change was not kept, because the value is now *current_texts* or is gone."""
-    if any(map(_is_long_text, entered_texts)):  # The page has the whole text in a box.
+    # The page has a long text in a box, and a mask would say nothing.
+    if any(map(_is_long_text, entered_texts)) or list(entered_texts) == [MASK]:
         return f"{label} has changed, so your edit was not applied."
     status = "can no longer be changed"
     if current_texts is not None:

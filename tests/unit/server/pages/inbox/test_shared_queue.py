@@ -223,6 +223,7 @@ async def test_the_next_request_of_a_run_is_a_free_one(team, api, dag_id):
     run = f"dag_id={dag_id}&run_id=run"
     assert (await open_url(api, f"/handoff/progress?{run}", "admin")).json()["next"]["subject"] == "r3"
     assert await bob.approve() == "r3"
+    assert "Colleagues" in (await open_url(api, f"/handoff/progress?{run}", "admin")).json()["taken"]
     assert await admin.open(f"/handoff/progress/next?{run}") is None
 
 

@@ -90,6 +90,7 @@ async def test_a_refusal_offers_the_whole_input_without_passwords(api, dag_id, m
     assert read_boxes(refusal) + read_boxes(refusal, "comment") == [LETTER, COMMENT]
     assert LETTER not in read_boxes(refusal, "field-")
     assert "hunter" not in refusal.text
+    assert "is now “***”" not in refusal.text
     assert "<script>alert" not in refusal.text
 
 
@@ -104,6 +105,7 @@ async def test_an_expired_link_offers_the_input(api, dag_id, monkeypatch):
     monkeypatch.setattr(link, "datetime", Tomorrow)
     refusal = await send(api, "/handoff/link", form_of(page) | TYPED, user=None)
     assert (refusal.status_code, read_boxes(refusal)) == (410, [LETTER, COMMENT])
+    assert "not saved" in refusal.text
     assert 'target="_blank"' in refusal.text
 
 
@@ -147,6 +149,16 @@ def test_an_expired_table_offers_its_cells_without_masked_ones(monkeypatch):
     unsent = read_unsent_input(form_data)
     assert unsent.texts == [("A1, reply", LETTER)]
     assert unsent.lines == ["A1, url: “***”", "A1, password: “***”", "A2 excluded: Duplicate"]
+
+
+@pytest.mark.parametrize(
+    ("was_checked", "sent", "line"),
+    [(True, {}, "Urgent: “not checked”"), (False, {"field-0": "true"}, "Urgent: “checked”")],
+)
+def test_a_changed_checkbox_is_described_by_its_state(was_checked, sent, line):
+    flag = FormField("urgent", {"type": "boolean"}, has_default=True, value=was_checked)
+    inputs = sign_inputs(Form({"urgent": flag}, CANONICAL))
+    assert read_unsent_input(forms.FormData({"inputs": inputs, **sent})).lines == [line]
 
 
 def test_a_large_form_describes_its_texts_in_little_space():
