@@ -12,7 +12,7 @@ from typing import Any
 
 from pydantic import BaseModel
 
-from airflow_handoff._results import encoding, form_secrets, keys, modelform
+from airflow_handoff._results import encoding, keys, modelform
 from airflow_handoff._results.alias_paths import nest_alias_paths
 from airflow_handoff.compat import comms
 
@@ -27,7 +27,6 @@ class FilledForm:
         self._values = nest_alias_paths(model_class, _drop_untouched_secrets(model_class, values))
         # A validator can change its input in place.
         self.model: BaseModel = modelform.validate_as(model_class, copy.deepcopy(self._values))
-        form_secrets.check_secrets_are_entered(self.model)
 
     def prepare_for_xcom(self, *, may_be_modified: bool = False) -> Any:
         """Return what to push instead of the model. That is the model itself if it arrives intact.

@@ -28,7 +28,7 @@ from airflow_handoff._request import arguments, dagchecks
 from airflow_handoff._request.coroutines import await_result
 from airflow_handoff._request.expansion import build_index_matcher
 from airflow_handoff._request.function_arguments import select_context_values
-from airflow_handoff._results import held, modelform, outputs, unions
+from airflow_handoff._results import form_secrets, held, modelform, outputs, unions
 from airflow_handoff._results.form_models import FilledForm
 from airflow_handoff._results.held import HeldResult, ResultChanged, StoredProposal
 from airflow_handoff._results.options import ResultOptions
@@ -291,6 +291,16 @@ class HITLEntryFunctionOperator(FunctionOperator, HITLEntryOperator):
     """
 
     custom_operator_name: str = "@task.hitl_entry"
+
+    def _find_answer_errors(
+        self, runner: RequestRunner, state: RequestState, answer: Answer
+    ) -> Sequence[str]:
+        reasons = super()._find_answer_errors(runner, state, answer)
+        # Another option may decline the form, and then needs no secret.
+        if reasons or self.form_model is None or list(answer.chosen_options) != [self.OK]:
+            return reasons
+        filled_form = FilledForm(self.form_model, answer.params_input)
+        return arguments.collect_errors(form_secrets.check_secrets_are_entered, filled_form.model)
 
     def _build_return_value(
         self, runner: RequestRunner, state: RequestState, answer: Answer, standard_result: dict[str, Any]

@@ -208,3 +208,12 @@ def test_a_decorator_never_passes_on_the_asterisks_of_a_nested_secret(driver):
         operator = task.hitl_entry(task_id="enter", form=Login)(lambda: Question(form=LOGIN))().operator
     outcome = driver.answer(operator, "OK", pin="typed")
     assert "'replicas.0.pin'" in RequestState.from_kwargs(outcome.kwargs).refused[-1].reasons[0]
+
+
+@pytest.mark.parametrize("decorator", ["hitl", "hitl_entry"])
+def test_a_rejection_needs_no_nested_secret(driver, decorator):
+    """The user does not have to know it."""
+    with DAG("d"):
+        decorate = getattr(task, decorator)(task_id="enter", form=Login, options=["OK", "Reject"])
+        operator = decorate(lambda: Question(form=LOGIN))().operator
+    assert driver.answer(operator, "Reject", pin="typed").state == "success"
