@@ -113,7 +113,9 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=8, help="samples for each provider (default: 8)")
     options = parser.parse_args()
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
-    results = common.load_results("approval", {}) | {"airflow": NEWEST, "machine": common.describe_machine()}
+    # The parts that are kept also keep their version.
+    results = common.load_results("approval", {}) if options.only else {}
+    results |= {"airflow": NEWEST, "machine": common.describe_machine()}
     for name, measure in parts.items():
         if options.only in (None, name):
             results[name] = measure(options.rounds)
