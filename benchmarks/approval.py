@@ -113,7 +113,7 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=8, help="samples for each provider (default: 8)")
     options = parser.parse_args()
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
-    # The parts that are kept also keep their version.
+    # A full run discards the saved results, so that it is labelled with the current version of Handoff.
     results = common.load_results("approval", {}) if options.only else {}
     results |= {"airflow": NEWEST, "machine": common.describe_machine()}
     for name, measure in parts.items():
