@@ -15,6 +15,8 @@ from typing import Annotated, Any, Union, get_args, get_origin
 
 from pydantic import AliasChoices, BaseModel, RootModel
 
+from airflow_handoff._results.hints import is_model
+
 
 def get_json_key(model: type[BaseModel], name: str) -> str:
     """Return the key of the attribute *name*."""
@@ -123,7 +125,7 @@ def convert_model_data(
     item_annotations = [argument for alternative in alternatives for argument in get_args(alternative)]
     if isinstance(data, list):
         return [convert_model_data(item_annotations, item, convert) for item in data]
-    models = [alternative for alternative in alternatives if _is_model(alternative)]
+    models = [alternative for alternative in alternatives if is_model(alternative)]
     if not models:
         return {key: convert_model_data(item_annotations, item, convert) for key, item in data.items()}
     return convert(models, data)
@@ -137,14 +139,10 @@ def _iter_alternatives(annotation: Any) -> Iterator[Any]:
             yield from _iter_alternatives(argument)
     elif origin is Annotated:
         yield from _iter_alternatives(get_args(annotation)[0])
-    elif _is_model(annotation) and issubclass(annotation, RootModel):
+    elif is_model(annotation) and issubclass(annotation, RootModel):
         yield from _iter_alternatives(annotation.model_fields["root"].annotation)
     else:
         yield annotation
-
-
-def _is_model(annotation: Any) -> bool:
-    return isinstance(annotation, type(BaseModel))
 
 
 @functools.lru_cache(maxsize=256)
@@ -155,7 +153,7 @@ def accepts_own_output(model: type[BaseModel]) -> bool:
     while pending:
         annotation = pending.pop()
         pending += get_args(annotation)
-        if not _is_model(annotation) or annotation in seen:
+        if not is_model(annotation) or annotation in seen:
             continue
         seen.add(annotation)
         if annotation.model_computed_fields and annotation.model_config.get("extra") == "forbid":

@@ -5,9 +5,8 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping
-from dataclasses import is_dataclass
 from decimal import Decimal
-from typing import Any, TypeGuard, get_args, get_origin
+from typing import Any
 
 from airflow.sdk import Param
 from pydantic import BaseModel, TypeAdapter, ValidationError
@@ -15,9 +14,9 @@ from pydantic.json_schema import GenerateJsonSchema
 from pydantic_core import to_jsonable_python
 
 from airflow_handoff._results import keys
+from airflow_handoff._results.hints import is_model
 from airflow_handoff._results.sets import sort_sets
 from airflow_handoff._results.values import is_numpy_scalar
-from airflow_handoff.compat.taskflow import allow_deserialization
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.fields.schema import list_json_types
 
@@ -75,11 +74,6 @@ def build_schema(annotation: Any, *, by_key: bool = False) -> dict[str, Any]:
         if "properties" in part:
             part["propertyOrder"] = list(part["properties"])
     return schema
-
-
-def is_model(form: object) -> TypeGuard[type[BaseModel]]:
-    """Return whether *form* is a Pydantic model class."""
-    return isinstance(form, type(BaseModel))
 
 
 def convert_form_to_params(form: object) -> dict[str, Any]:
@@ -209,29 +203,6 @@ def _format_error(path: tuple[str | int, ...], message: str) -> str:
     if not path:
         return f"{message}."
     return f"field {'.'.join(map(str, path))!r}: {message}."
-
-
-def register_model(model: type) -> None:
-    """Allow downstream tasks to deserialize instances of *model* from XCom.
-
-    :raises InvalidQuestion: If the class is not defined at module level.
-    """
-    if "." in model.__qualname__:
-        raise InvalidQuestion(
-            f"{model.__qualname__} is defined inside a function or class, so downstream tasks cannot import "
-            "it. Define the model at module level."
-        )
-    allow_deserialization(model)
-
-
-def register_row_classes(annotation: Any) -> None:
-    """Like :func:`register_model`, for the models and dataclasses in an annotation such as ``list[Row]``."""
-    is_class = isinstance(annotation, type) and get_origin(annotation) is None
-    is_record = is_model(annotation) or bool(is_dataclass(annotation))
-    if is_class and is_record and "." not in annotation.__qualname__:
-        allow_deserialization(annotation)
-    for inner in get_args(annotation):
-        register_row_classes(inner)
 
 
 def to_form_value(value: Any, label: str = "the result") -> Any:

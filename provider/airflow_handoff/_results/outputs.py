@@ -9,11 +9,11 @@ import contextlib
 import dataclasses
 import logging
 from collections.abc import Collection, Mapping
-from typing import Any, get_args
+from typing import Any
 
 from pydantic import BaseModel
 
-from airflow_handoff._results import keys, modelform
+from airflow_handoff._results import keys
 from airflow_handoff._results.encoding import prepare_for_xcom
 from airflow_handoff._results.form_secrets import has_secret
 from airflow_handoff._results.values import to_jsonable
@@ -21,14 +21,6 @@ from airflow_handoff._schema.keys import XCom
 from airflow_handoff.compat import comms, envelopes
 
 log = logging.getLogger(__name__)
-
-
-def register_field_classes(annotation: Any) -> None:
-    """Allow downstream tasks to deserialize the fields of the models in a result's annotation."""
-    for member in (annotation, *get_args(annotation)):
-        if modelform.is_model(member):
-            for field in member.model_fields.values():
-                modelform.register_row_classes(field.annotation)
 
 
 def select_result_values(result: Any, names: Collection[str]) -> dict[str, Any]:

@@ -3,19 +3,15 @@
 from __future__ import annotations
 
 import dataclasses
-from types import NoneType, UnionType
-from typing import Any, Union, get_args, get_origin
+from types import NoneType
+from typing import Any, get_origin
 
 from typing_extensions import is_typeddict
 
-from airflow_handoff._results import display, keys, modelform
+from airflow_handoff._results import display, keys
+from airflow_handoff._results.hints import is_model, list_members
 from airflow_handoff._results.options import ResultOptions, list_names
 from airflow_handoff._results.values import is_frame
-
-
-def list_members(hint: Any) -> tuple[Any, ...]:
-    """Return the members of a union, or else the annotation itself."""
-    return get_args(hint) if get_origin(hint) in (Union, UnionType) else (hint,)
 
 
 def is_result_missing(result: object, hint: Any) -> bool:
@@ -52,7 +48,7 @@ def narrow_options(options: ResultOptions, result: object) -> ResultOptions:
 
 def _may_have_field(member: Any, name: str, result: object) -> bool:
     """Return whether a member of a union may have a field or a column that *result* lacks."""
-    if modelform.is_model(member):
+    if is_model(member):
         return any(
             name in (field, keys.get_json_key(member, field), keys.get_input_key(member, field))
             for field in member.model_fields

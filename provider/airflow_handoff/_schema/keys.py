@@ -8,6 +8,10 @@ from uuid import UUID
 STATE = "handoff"
 #: The prefix of ``once()`` results in the task state store.
 ONCE_RESULT = "handoff_once_"
+#: The XComs with the corrections and the excluded rows of a result. Unlike those of :class:`XCom`, they are
+#: only outputs, which Handoff never reads.
+DIFF = "diff"
+EXCLUDED = "excluded"
 
 
 class Event:

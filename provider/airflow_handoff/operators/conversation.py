@@ -24,7 +24,7 @@ from airflow_handoff._request.call_recovery import UnusedReplies
 from airflow_handoff._request.once import compute_result, run_once
 from airflow_handoff._request.runner import RequestRunner
 from airflow_handoff._request.turns import Turns
-from airflow_handoff._results import form_secrets, modelform
+from airflow_handoff._results import form_secrets, hints
 from airflow_handoff._results.form_models import FilledForm, prepare_returned_forms
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.errors import AirflowFailException
@@ -41,14 +41,13 @@ from airflow_handoff.hitl.recovery import Call, assess_past_events
 from airflow_handoff.hitl.replay import Progress, QuestionRecord
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import Refused
+from airflow_handoff.operators.function_requests import apply_overrides, call_decorated_function
 from airflow_handoff.operators.hitl import ApprovalPolicy, HITLOperator, HumanTimeout
 from airflow_handoff.operators.outputs import WITHHOLD_ARGUMENT
 from airflow_handoff.operators.taskflow import (
     Computed,
     FunctionOperator,
     Question,
-    apply_overrides,
-    call_decorated_function,
     derive_subject,
     set_fallback_argument,
 )
@@ -469,7 +468,7 @@ def _describe_initial_values(params: Mapping[str, Any]) -> str:
 def _find_form_filler(form: object) -> Callable[[Mapping[str, Any]], FilledForm] | None:
     if isinstance(form, BaseModel):
         return lambda values: FilledForm(type(form), form_secrets.restore_secrets(form, values))
-    return partial(FilledForm, form) if modelform.is_model(form) else None
+    return partial(FilledForm, form) if hints.is_model(form) else None
 
 
 _CURRENT: contextvars.ContextVar[Conversation | None] = contextvars.ContextVar(

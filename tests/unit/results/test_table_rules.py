@@ -8,7 +8,7 @@ from pydantic import BaseModel, ConfigDict, Field, model_validator
 from tests.unit.results.approvals import Approval
 
 from airflow_handoff.decorators import Question
-from airflow_handoff.operators import taskflow
+from airflow_handoff.operators import function_requests
 
 
 class Line(BaseModel):
@@ -68,7 +68,7 @@ def test_the_digest_covers_values_and_files_but_not_the_layout(driver, monkeypat
 
     rows = invoices.build_rows(2)
     plain = compute_digest(rows)
-    monkeypatch.setattr(taskflow, "render_result", lambda *_, layout: "Another layout")
+    monkeypatch.setattr(function_requests, "render_result", lambda *_, layout: "Another layout")
     assert compute_digest(rows) == plain
     others = [
         compute_digest(Question(result=rows, before=rows[:count]), row_key="number") for count in (1, 2)
