@@ -15,7 +15,7 @@ from tests.tiers import mark_full
 
 from airflow_handoff.decorators import Question
 from airflow_handoff.notifications.smtp import RequestMail
-from airflow_handoff.operators.hitl import ApprovalOperator, HITLEntryOperator, HITLOperator
+from airflow_handoff.operators.hitl import ApprovalOperator, HITLOperator
 
 
 def open_operator_page(run):
@@ -143,13 +143,6 @@ def test_a_long_lone_text_takes_line_breaks(airflow):
     control = Review(airflow, text, edit=True).open("ada").control("field-0")
     assert control["tag"] == "textarea"
     assert control.keys().isdisjoint(("data-single-line", "spellcheck"))
-
-
-@pytest.mark.full
-@pytest.mark.parametrize(("text", "submits"), [("Sorry. We will refund it.", False), ("Kim Holm", True)])
-def test_enter_does_not_submit_prose(airflow, text, submits):
-    run = Payments(airflow, lambda: HITLEntryOperator(task_id="review", subject="Reply?", params={"a": text}))
-    assert ("data-enter-submits" in open_operator_page(run).response.text) == submits
 
 
 def test_a_readers_download_has_no_secret_that_was_typed_into_a_cell(airflow):

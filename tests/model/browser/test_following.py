@@ -53,7 +53,7 @@ def busy_inbox(airflow, run, site, browser):
 @pytest.mark.parametrize(
     "task_ids", [("notes", "region"), pytest.param(("region", "notes"), marks=pytest.mark.full)], ids="-".join
 )
-def test_the_release_dag_takes_five_clicks_or_keys(airflow, run, busy_inbox, site, browser, run_id, task_ids):
+def test_the_release_dag_takes_five_clicks(airflow, run, busy_inbox, site, browser, run_id, task_ids):
     inbox = busy_inbox
 
     def read_other_states():
@@ -72,8 +72,7 @@ def test_the_release_dag_takes_five_clicks_or_keys(airflow, run, busy_inbox, sit
         if task_id == "region":
             inbox.submit("[value=EU]")
         else:
-            browser.find("#field-0").send_keys(Keys.END)
-            inbox.press_enter()
+            inbox.submit("[value=OK]")
     wait_for_text("Approve continues with route")
     inbox.submit(APPROVE)
     wait_for_text("the task that you choose")
@@ -81,6 +80,15 @@ def test_the_release_dag_takes_five_clicks_or_keys(airflow, run, busy_inbox, sit
     wait_for_text("The run has finished.")
     assert "View the run" in browser.text()
     assert read_other_states() == other_states
+
+
+@pytest.mark.parametrize("text", ["", pytest.param("one long line " * 8, marks=pytest.mark.full)])
+def test_enter_in_the_only_field_sends_no_answer(airflow, site, browser, text):
+    run = Payments(airflow, lambda: HITLEntryOperator(task_id="ask", subject="Reply?", params={"a": text}))
+    tab = Tab(browser, site, f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=ask")
+    tab.type("#field-0", f"Dear Kim,{Keys.RETURN} we are sorry.")
+    tab.submit("[value=OK]")
+    assert "Dear Kim, we are sorry." in browser.text()
 
 
 def test_an_open_page_says_that_its_request_has_closed(run, inbox, site, browser):

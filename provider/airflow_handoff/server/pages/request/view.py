@@ -71,7 +71,6 @@ if TYPE_CHECKING:
 
 #: More options than this are shown as radio buttons.
 MAX_BUTTONS = 6
-_ONE_LINE_WIDGETS = ("text", "code", "number", "duration", "date", "time", "datetime-local")
 
 
 def build_page(
@@ -134,7 +133,6 @@ def build_page(
             page |= rounds.build_content(Viewer(user).check_access(request), formats)
         page |= _build_input_content(page, user, formats, form_data, error)
         page["masked_fields"] = content.list_secret_fields(request) if page["read_only"] else []
-        page["enter_submits"] = _has_single_input_and_button(page)
         can_continue = not (page["read_only"] or request.is_dag_paused)
         page["next_steps"] = _describe_next_steps(request, outlook) if can_continue else []
     else:
@@ -365,13 +363,6 @@ def _fit_on_buttons(options: Sequence[str]) -> bool:
     if len(options) == 1:
         return True
     return len(options) <= MAX_BUTTONS and all(len(option) <= MAX_SHORT_CHARS for option in options)
-
-
-def _has_single_input_and_button(page: dict[str, Any]) -> bool:
-    """Return whether Enter in the form's input can mean only one thing."""
-    widgets = [control.widget for control in page["form"].controls.values()]
-    has_one_button = len(page["request"].question.options) == 1 and page["pick"] == "buttons"
-    return has_one_button and len(widgets) == 1 and widgets[0] in _ONE_LINE_WIDGETS and not page["has_rows"]
 
 
 def _describe_comment_rule(request: StoredRequest) -> str:

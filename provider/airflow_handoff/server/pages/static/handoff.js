@@ -109,9 +109,7 @@
 
   // A long line of text is shown in a text area, but Enter acts as in an input.
   function keepSingleLine(event) {
-    if (!isPlainEnter(event) || !event.target.matches("[data-single-line]")) return;
-    event.preventDefault();
-    if ("enterSubmits" in event.target.form.dataset) event.target.form.querySelector("[name=option]").click();
+    if (isPlainEnter(event) && event.target.matches("[data-single-line]")) event.preventDefault();
   }
 
   // Mark edited cells, move down on Enter, and warn before changes are lost that drafts.js could not keep.
