@@ -17,6 +17,7 @@ from sqlalchemy import Text, cast, select
 
 from airflow_handoff._schema import keys
 from airflow_handoff._schema.envelopes import list_serialized_tasks
+from airflow_handoff._store.cache import LruCache
 from airflow_handoff._store.records import (
     to_id_column_type,
 )
@@ -28,6 +29,10 @@ from airflow_handoff._store.sql import (
     open_read_session,
     sort_query,
 )
+
+#: Dags by the ID and the hash of their version, because Airflow can update a version in place. The size is
+#: the number of tasks, each of which takes about 1 KB.
+_DESERIALIZED_DAGS = LruCache[tuple[Any, str], Any](max_entries=256, max_total_size=20_000)
 
 
 def read_serialized_tasks(dag_id: str, dag_version_id: str | None = None) -> dict[str, dict[str, Any]]:
@@ -123,13 +128,28 @@ def read_version_number(dag_version_id: str) -> int | None:
 
 
 def read_task(ti_id: str) -> Any:
-    """Return the deserialized task of a task instance, at the Dag version that it runs."""
-    query = select(TI.task_id, SerializedDagModel).where(
+    """Return the deserialized task of a task instance, at the Dag version that it runs.
+
+    Other callers get the same object, so it must not be changed.
+    """
+    query = select(TI.task_id, TI.dag_version_id, SerializedDagModel.dag_hash).where(
         TI.id == to_id_column_type(TI.id, ti_id), SerializedDagModel.dag_version_id == TI.dag_version_id
     )
     with open_read_session() as session:
-        task_id, model = session.execute(query).one()
-        return model.dag.get_task(task_id)
+        task_id, version_id, dag_hash = session.execute(query).one()
+    dag = _DESERIALIZED_DAGS.get((version_id, dag_hash))
+    if dag is None:
+        dag = _deserialize_and_cache_dag(version_id)
+    return dag.get_task(task_id)
+
+
+def _deserialize_and_cache_dag(version_id: Any) -> Any:
+    query = select(SerializedDagModel).where(SerializedDagModel.dag_version_id == version_id)
+    with open_read_session() as session:
+        model = session.scalars(query).one()
+        dag = model.dag
+        _DESERIALIZED_DAGS.put((version_id, model.dag_hash), dag, size=len(dag.task_dict))
+    return dag
 
 
 def read_params(ti_id: str) -> dict[str, Any]:

@@ -10,7 +10,7 @@ from weakref import WeakKeyDictionary
 from starlette.exceptions import HTTPException
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from airflow_handoff.server.cache import LruCache
+from airflow_handoff._store.cache import LruCache
 from airflow_handoff.server.errors import ProblemResponse
 
 #: Allows 64 KiB of form input plus a comment, even if the client escapes characters.

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from tests.unit.sdks import programs
 
+from airflow_handoff._airflow.supervisor import masking
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 
 pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on")
@@ -90,6 +91,23 @@ def test_json_escaped_secret_is_masked(stage, request, source, escaped):
             secret if source == "password" else json.dumps({"token": secret})
         )
     assert "sent ***" in stage.script(f"{read}say('sent ' + {prefix + escaped!a}); succeed()").lines()
+
+
+def test_only_characters_that_no_library_escapes_are_passed_over(monkeypatch):
+    """Most Variables have none, and looking at their forms would slow down every read."""
+    forms = []
+    monkeypatch.setattr(masking, "_register_secret", forms.append)
+
+    def has_other_forms(character):
+        forms.clear()
+        masking.mask_json_forms(f"hunter{character}", "password")
+        return bool(forms)
+
+    characters = [*map(chr, range(256)), "\u2028", "\N{KEY}"]
+    escaped = [one for one in characters if one in "&<>='" or json.dumps(one) != f'"{one}"']
+    assert list(filter(has_other_forms, characters)) == escaped
+    monkeypatch.delattr(masking, "json")
+    assert not has_other_forms("2")
 
 
 FORKING_PROGRAM = """

@@ -1,6 +1,6 @@
 """The bounded cache of the API server."""
 
-from airflow_handoff.server.cache import LruCache
+from airflow_handoff._store.cache import LruCache
 
 
 def test_the_least_recently_used_value_is_dropped():

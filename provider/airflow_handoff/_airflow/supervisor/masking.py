@@ -17,6 +17,8 @@ _JSON_ESCAPE_TABLES = [
     {ord(character): f"\\u{ord(character):04x}" for character in characters}
     for characters in ("", "&<>\u2028\u2029", "&<>='\u2028\u2029")
 ]
+#: Any character that one of these libraries escapes, or that is not printable ASCII.
+_ESCAPED_CHARACTER = re.compile(r"""["\\&<>=']|[^ -~]""")
 _JSON_FIELD_BY_REPLY = {"ConnectionResult": "extra", "VariableResult": "value"}
 #: What remains of a character that was cut in the middle.
 _PARTIAL_CHARACTER = re.compile(r"(?:(?:\\x[0-9a-f]{2}){1,3}|\?)\Z")
@@ -61,19 +63,23 @@ def mask_derived_secrets(message: Any) -> None:
 
 def mask_json_forms(value: Any, name: str | None) -> None:
     """Mask the JSON-escaped forms of the strings in *value* that have no name, or a sensitive one."""
-    from airflow.sdk._shared.secrets_masker import redact
-
     if isinstance(value, dict):
         for key, item in value.items():
             mask_json_forms(item, key)
     elif isinstance(value, list):
         for item in value:
             mask_json_forms(item, name)
-    elif isinstance(value, str) and (not name or redact("", name)):  # A sensitive name masks any value.
+    elif isinstance(value, str) and _ESCAPED_CHARACTER.search(value) and _may_be_secret(name):
         minimal_form = json.dumps(value, ensure_ascii=False)[1:-1]
         forms = {json.dumps(value)[1:-1], *map(minimal_form.translate, _JSON_ESCAPE_TABLES)}
         for form in forms - {value}:
             _register_secret(form)
+
+
+def _may_be_secret(name: str | None) -> bool:
+    from airflow.sdk._shared.secrets_masker import redact
+
+    return not name or bool(redact("", name))  # A sensitive name masks any value.
 
 
 def _register_secret(secret: Any, name: str | None = None) -> None:

@@ -12,6 +12,7 @@ from dataclasses import replace
 from datetime import timezone
 from typing import Any, Literal, TypeVar
 
+from airflow_handoff._store.cache import LruCache
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.fields.base import Choice, dump_sorted_json
 from airflow_handoff.hitl.fields.numbers import Number
@@ -19,7 +20,6 @@ from airflow_handoff.hitl.fields.temporal import Date, DateTime
 from airflow_handoff.hitl.files import MB
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables.review import Patch, Row, TableReview
-from airflow_handoff.server.cache import LruCache
 from airflow_handoff.server.pages.table import values
 from airflow_handoff.server.services import request_files
 

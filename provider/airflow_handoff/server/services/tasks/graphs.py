@@ -6,8 +6,8 @@ import threading
 from typing import TYPE_CHECKING, NamedTuple
 
 from airflow_handoff._store import dags
+from airflow_handoff._store.cache import LruCache
 from airflow_handoff.hitl.guards import graph
-from airflow_handoff.server.cache import LruCache
 from airflow_handoff.server.known_dags import KNOWN_DAGS
 
 if TYPE_CHECKING:

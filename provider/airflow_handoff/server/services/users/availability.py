@@ -7,8 +7,8 @@ import time
 from collections.abc import Iterable
 
 from airflow_handoff._airflow import apiserver
+from airflow_handoff._store.cache import LruCache
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.server.cache import LruCache
 from airflow_handoff.server.services.users import identity, permissions
 
 #: Loading an account with its roles is slow. A remembered permission only delays a warning.
