@@ -304,7 +304,7 @@ def test_first_attempt_asks_the_plugin_nothing_about_earlier_ones(airflow, monke
     run.advance()
     assert len(run.received) == 1
     # The delegations replace the call that read their Variable.
-    assert calls == [keys.Call.CHECKS_STARTS, keys.Call.DELEGATIONS, keys.Call.DELAYED_ANSWERS]
+    assert calls == [keys.Call.DELEGATIONS, keys.Call.DELAYED_ANSWERS]
 
 
 class RaisingHook(ApprovalOperator):

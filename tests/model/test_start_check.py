@@ -545,12 +545,19 @@ def test_task_with_an_outdated_version_is_checked_against_the_dag_that_runs(airf
     assert run.paid == paid
 
 
-@pytest.mark.parametrize("has_plugin", [True, False])
-def test_task_warns_if_its_server_does_not_check_starts(airflow, request, monkeypatch, has_plugin):
-    if not has_plugin:
+@pytest.mark.parametrize(
+    ("server", "is_checked"),
+    [("current", True), ("current", False), ("earlier", True), ("earlier", False), ("no plugin", False)],
+)
+def test_task_warns_if_its_server_does_not_check_starts(airflow, request, monkeypatch, server, is_checked):
+    if server == "no plugin":
         request.getfixturevalue("separate_execution_api")
+    else:
+        monkeypatch.setenv("AIRFLOW__HANDOFF__START_CHECK", str(is_checked))
+    if server == "earlier":  # It says so only when it is asked.
+        monkeypatch.setattr("airflow_handoff.server.middleware.refresh._build_flags", dict)
     messages = []
     monkeypatch.setattr("airflow_handoff._request.opening.log.warning", messages.append)
     run = Payments(airflow, lambda: ApprovalOperator(task_id="ask", subject="Pay?") >> pay(1))
     assert run.state("ask") == "pending"
-    assert ["does not run Handoff's start check" in one for one in messages] == ([] if has_plugin else [True])
+    assert ["does not run Handoff's start check" in one for one in messages] == ([] if is_checked else [True])

@@ -64,8 +64,6 @@ def create_state(request_args: RequestArguments, context: Context, *, is_new_req
         assigned_users=users,
     )
     ti: Any = context["ti"]
-    if is_new_request and rules is not APPROVED_BY_RULE:
-        _warn_without_start_check(context)
     approval_key = request_args.task_id
     if request_args.approval_key:
         approval_key = arguments.validate_approval_key(request_args.approval_key)
@@ -109,7 +107,6 @@ def assign_users(state: RequestState, request_args: RequestArguments, context: C
     """Resolve the policy of a request that ``approve_if`` would have decided, so that it can open."""
     _check_restrictions(request_args)
     rules = _resolve_rules(request_args, context, is_new_request=True)
-    _warn_without_start_check(context)
     question = state.question.model_copy(update={"assigned_users": rules.everyone})
     return state.model_copy(update={"policy": rules, "question": question})
 
@@ -153,11 +150,16 @@ def _is_approved_by_rule(request_args: RequestArguments, context: Context) -> bo
     return conditions.evaluate_condition(condition, context, request_args.read_result)
 
 
-def _warn_without_start_check(context: Context) -> None:
-    """Warn if the API server that workers call lacks the plugin, which the one for users may still have."""
+def warn_without_start_check(context: Context, checks_starts: bool | None) -> None:
+    """Warn if the API server that workers call lacks the plugin, which the one for users may still have.
+
+    :param checks_starts: What that server has replied to the upsert. If it is ``None``, the server is asked.
+    """
     if not comms.is_task_running(context) or not context["task"].downstream_task_ids:
         return
-    if not plugin_calls.is_start_check_enabled(context["ti"]):
+    if checks_starts is None:
+        checks_starts = plugin_calls.is_start_check_enabled(context["ti"])
+    if not checks_starts:
         log.warning(
             "The API server that this worker calls does not run Handoff's start check, so a user can get "
             "past this request by marking the next task as successful. Install Handoff on that server, start "

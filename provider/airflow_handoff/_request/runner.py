@@ -160,6 +160,7 @@ class RequestRunner:
         #: The ``ask()`` call whose request is open.
         self.call: Call | None = None
         self._question_arguments = request_args
+        self._is_new_request = False
 
     # -- Start
 
@@ -189,6 +190,7 @@ class RequestRunner:
 
     def begin(self) -> Any:
         """Open the request, unless ``approve_if`` or recovered answers already decide it."""
+        self._is_new_request = True
         state = self.task._create_state(self, is_new_request=True)
         state = self.restore_threads(state)
         self._skip_if_superseded(state)
@@ -404,7 +406,10 @@ class RequestRunner:
         return variables.read_in_task(variable_name)
 
     def _write_row(self, state: RequestState, params: Mapping[str, Any]) -> tuple[RequestState, bool]:
-        return suspend.write_row(self.context, state, params, self.log)
+        row = suspend.write_row(self.context, state, params, self.log)
+        if self._is_new_request:
+            opening.warn_without_start_check(self.context, row.checks_starts)
+        return row.state, row.resumed_by_server
 
     # -- Resuming
 

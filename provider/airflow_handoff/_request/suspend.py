@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, NoReturn, cast
+from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, cast
 
 from airflow.sdk.timezone import utcnow
 
@@ -16,6 +16,7 @@ from airflow_handoff.hitl import transitions
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates
 from airflow_handoff.hitl.policy import needed_approvals
 from airflow_handoff.hitl.question import RESUMES_KEY, Respondent
+from airflow_handoff.hitl.question_parts import CHECKS_STARTS_KEY
 from airflow_handoff.hitl.state import (
     RequestState,
 )
@@ -27,14 +28,23 @@ if TYPE_CHECKING:
     from airflow.triggers.base import BaseTrigger
 
 
-def write_row(
-    context: Context, state: RequestState, params: Mapping[str, Any], log: Any
-) -> tuple[RequestState, bool]:
+class WrittenRow(NamedTuple):
+    """What the API server has replied to the upsert of a HITL row.
+
+    :param state: The state with the row's actual assignees. Airflow may keep those of an earlier round.
+    :param resumed_by_server: Whether the server will resume the task when it is answered.
+    :param checks_starts: Whether the server runs the start check, or ``None`` if it has not said so.
+    """
+
+    state: RequestState
+    resumed_by_server: bool
+    checks_starts: bool | None
+
+
+def write_row(context: Context, state: RequestState, params: Mapping[str, Any], log: Any) -> WrittenRow:
     """Write the HITL row, which opens the request.
 
     :param params: The form in Airflow's format.
-    :returns: The state with the row's actual assignees (Airflow may keep those of an earlier round), and
-        whether the API server will resume the task when it is answered.
     """
     question = state.question
     users = list_assignees_and_delegates(state) if question.assigned_users else ()
@@ -61,7 +71,8 @@ def write_row(
     row_users = getattr(row, "assigned_users", None) or ()
     row_people = tuple(Respondent(id=user.id, name=user.name) for user in row_users)
     state = transitions.record_row_assignees(state, row_people)
-    return state, RESUMES_KEY in (getattr(row, "params", None) or {})
+    flags = getattr(row, "params", None) or {}
+    return WrittenRow(state, RESUMES_KEY in flags, flags.get(CHECKS_STARTS_KEY, {}).get("value"))
 
 
 def _upsert_row(body: str | None, **row: Any) -> Any:

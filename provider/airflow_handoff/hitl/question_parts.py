@@ -24,6 +24,8 @@ SERIALIZATION_KEYS = frozenset(
 COMMENT = "comment"
 SEEN_KEY = "handoff:seen"
 RESUMES_KEY = "handoff:resumes"
+#: Another such flag, for whether the API server runs the start check. Servers up to 0.11 do not send it.
+CHECKS_STARTS_KEY = "handoff:checks_starts"
 #: Names that no form field can have, because the Airflow UI and Handoff's endpoints use them.
 FORBIDDEN_FIELDS = frozenset({"_options", SEEN_KEY, RESUMES_KEY, FINAL_KEY})
 MAX_COMMENT_CHARS = 4_096

@@ -66,7 +66,7 @@ from airflow_handoff.hitl.policy_fields import (
     OnTimeout,
 )
 from airflow_handoff.hitl.question_parts import COMMENT, FormField
-from airflow_handoff.operators import branches, outputs
+from airflow_handoff.operators import branches, outputs, pagelink
 from airflow_handoff.operators.pagelink import AnswerPageLink
 from airflow_handoff.operators.summary import ApprovalSummaryOperator, drop_summarized_tasks
 
@@ -601,6 +601,8 @@ class HITLOperator(attributes.BaseHITLOperator):
             return self.execute(context)
         # Stored on the task so that subclasses can override execute_complete with the standard signature.
         self._update_execution(resumed_state=RequestState.from_kwargs(next_kwargs))
+        if self._execution.resumed_state is not None:  # Otherwise the standard operator opened the request.
+            pagelink.skip_pushing_link(self)
         if next_method == "execute_complete" and self._is_timer_for_override(kwargs.get("event")):
             kwargs["event"] = self._screen_timer(context, **kwargs)
         return self._publish_result(context, super().resume_execution(next_method, kwargs, context))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import TYPE_CHECKING, Any
 
 from airflow.sdk import BaseOperatorLink
@@ -41,6 +42,16 @@ class AnswerPageLink(BaseOperatorLink):
             map_index=-1 if ti_key.map_index is None else ti_key.map_index,
             iteration=comms.get_iteration(ti_key),
         )
+
+
+def skip_pushing_link(task: BaseOperator) -> None:
+    """Keep Airflow from pushing the link again when this process ends. The XCom survives a suspension.
+
+    :param task: The task runner's own copy of the task.
+    """
+    if isinstance(type(task).operator_extra_links, Collection):  # A subclass may have made it a property.
+        links = task.operator_extra_links
+        task.operator_extra_links = tuple(link for link in links if type(link) is not AnswerPageLink)
 
 
 def configured_base_url() -> str:

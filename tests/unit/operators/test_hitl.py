@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from airflow.providers.standard.exceptions import HITLRejectException, HITLTimeoutError
 from airflow.providers.standard.operators import hitl as standard
-from airflow.sdk import DAG, BaseNotifier, BaseOperator, Param, TaskGroup
+from airflow.sdk import DAG, BaseNotifier, BaseOperator, BaseOperatorLink, Param, TaskGroup
 from airflow.sdk.bases.xcom import BaseXCom
 from airflow.sdk.execution_time import task_runner, xcom
 from dev.harness import ADA, SUSPENDED, TIMEOUT, WHEN, Driver, build_event
@@ -839,6 +839,61 @@ def test_notifiers_run_before_the_row_is_written(driver: Driver) -> None:
     assert after in (["DeferTask", "SetXCom"], ["AwaitInputTask", "SetXCom"])
     link = driver.supervisor.list_messages("SetXCom")[-1]
     assert link.key == "_link_handoff_answer_page"
+
+
+class TicketLink(BaseOperatorLink):
+    """A link that a subclass adds."""
+
+    name = "Ticket"
+    xcom_key = "_link_ticket"
+
+    def get_link(self, operator: Any, *, ti_key: Any) -> str:
+        """Return its URL."""
+        return "https://tickets.example/1"
+
+
+class WithTicketLink(ApprovalOperator):
+    """Adds a link."""
+
+    operator_extra_links = (*ApprovalOperator.operator_extra_links, TicketLink())
+
+
+class WithComputedLinks(ApprovalOperator):
+    """Has links that cannot be assigned."""
+
+    operator_extra_links = property(lambda _: WithTicketLink.operator_extra_links)
+
+
+def list_pushed_links(driver: Driver) -> list[str]:
+    """Return the key of each link that was pushed."""
+    keys = [message.key for message in driver.supervisor.list_messages("SetXCom")]
+    return [key.removeprefix("_link_") for key in keys if key.startswith("_link_")]
+
+
+@pytest.mark.parametrize(
+    ("cls", "links"),
+    [
+        (ApprovalOperator, []),
+        (WithTicketLink, ["ticket"]),
+        (WithComputedLinks, ["handoff_answer_page", "ticket"]),
+    ],
+)
+def test_resumed_task_does_not_push_its_link_again(driver: Driver, cls: type, links: list[str]) -> None:
+    """Other links may depend on the answer. The Dag's own task keeps all of them, for its next start."""
+    task = ask(cls)
+    suspended = driver.start(task)
+    driver.supervisor.messages.clear()
+    assert driver.resume(task, suspended, build_event("Approve")).state == "success"
+    assert list_pushed_links(driver) == links
+    driver.supervisor.messages.clear()
+    driver.start(task)
+    assert "handoff_answer_page" in list_pushed_links(driver)
+
+
+def test_request_of_the_standard_operator_gets_its_link_when_it_resumes(driver: Driver) -> None:
+    """No earlier process has pushed it."""
+    assert driver.resume_with(ask(ApprovalOperator), {"event": build_event("Approve")}).state == "success"
+    assert list_pushed_links(driver) == ["handoff_answer_page"]
 
 
 def test_notifiers_do_not_count_toward_execution_timeout(driver: Driver) -> None:

@@ -15,6 +15,7 @@ from airflow_handoff._store import answers, audit_log, records
 from airflow_handoff.compat import settings
 from airflow_handoff.compat.versions import HAS_REPLACED_QUESTIONS
 from airflow_handoff.hitl.question import RESUMES_KEY, Respondent
+from airflow_handoff.hitl.question_parts import CHECKS_STARTS_KEY
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
 from airflow_handoff.server.services.audit import reading, recording
 from airflow_handoff.server.services.obstacles import check_assignees
@@ -32,9 +33,12 @@ def refresh_request(exchange: Exchange) -> BufferedResponse:
     question = json.loads(exchange.request_body)
     if (record := records.read_attempt(ti_id)) is None or not is_handled_by_handoff(record):
         return exchange.response
-    reply = exchange.response
+    content = exchange.response.parse_json()
     if not HAS_REPLACED_QUESTIONS:
-        reply = _replace_question(exchange, ti_id, question)
+        written_fields = answers.refresh_question(ti_id, question, exchange.received_at)
+        content = {name: written_fields.get(name, value) for name, value in content.items()}
+    if isinstance(content.get("params"), dict):
+        content["params"] = {**content["params"], **_build_flags()}
     try:
         if not HAS_REPLACED_QUESTIONS:
             record = records.read_attempt(ti_id)  # Its row has just been updated.
@@ -43,19 +47,16 @@ def refresh_request(exchange: Exchange) -> BufferedResponse:
             _record_unknown_assignees(record, question)
     except Exception:
         log.exception("Could not record the request of task instance %s", ti_id)
-    return reply
-
-
-def _replace_question(exchange: Exchange, ti_id: str, question: dict[str, Any]) -> BufferedResponse:
-    written_fields = answers.refresh_question(ti_id, question, exchange.received_at)
-    content = {
-        name: written_fields.get(name, value) for name, value in exchange.response.parse_json().items()
-    }
-    resumes_at_once = answers.can_resume_deferred_tasks() and settings.get_boolean("guard_airflow_api")
-    if resumes_at_once and isinstance(content.get("params"), dict):
-        # This flag is for the task only, and is not stored in the row.
-        content["params"] = {**content["params"], RESUMES_KEY: {"value": True}}
     return exchange.response.copy_with_json(content)
+
+
+def _build_flags() -> dict[str, Any]:
+    """Return the params that describe this server to the task. They are not stored in the row."""
+    flags = {CHECKS_STARTS_KEY: {"value": settings.get_boolean("start_check")}}
+    may_be_deferred = not HAS_REPLACED_QUESTIONS
+    if may_be_deferred and answers.can_resume_deferred_tasks() and settings.get_boolean("guard_airflow_api"):
+        flags[RESUMES_KEY] = {"value": True}
+    return flags
 
 
 def _record_unknown_assignees(record: records.RequestRecord, upsert: dict[str, Any]) -> None:

@@ -91,7 +91,7 @@ async def test_the_question_is_updated_before_the_response(api, dag_id):
 
 
 async def test_a_question_that_airflow_replaces_is_left_to_it(api, dag_id, monkeypatch):
-    """The middleware changes neither the row nor the response."""
+    """The middleware changes the question neither in the row nor in the response."""
     monkeypatch.setattr(refresh, "HAS_REPLACED_QUESTIONS", True)
     ti_id = rows.add_task(dag_id, "run", "gate", state="running", age=500)
     sent = await _upsert(Upsert(), ti_id, NEW)
