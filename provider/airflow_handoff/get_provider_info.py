@@ -270,6 +270,18 @@ def get_provider_info() -> dict[str, Any]:
                         "example": "False",
                         "default": "True",
                     },
+                    "files_path": {
+                        "description": (
+                            "Where workers store attachments and the API server reads them: a URL of "
+                            "Airflow's object storage, or of a shared directory such as "
+                            "``file:///shared/handoff``. If it is empty, they are stored in the metadata "
+                            "database, with lower limits."
+                        ),
+                        "version_added": "0.12.0",
+                        "type": "string",
+                        "example": "s3://aws_default@bucket/handoff",
+                        "default": "",
+                    },
                     "guard_airflow_api": {
                         "description": (
                             "Whether to validate and, if necessary, delay answers from the Airflow UI and "

@@ -116,6 +116,18 @@ def test_attachments_are_templated(human, tmp_path):
     ]
 
 
+def test_a_test_has_the_limits_of_the_sites_store_but_never_uses_it(human, tmp_path, monkeypatch):
+    """The photo is too large for the database."""
+    monkeypatch.setenv("AIRFLOW__HANDOFF__FILES_PATH", f"file://{tmp_path}/site")
+    photo = bytes(6_500_000)
+    with DAG("photo") as dag:
+        HITLEntryOperator(task_id="entry", subject="Check", attachments={"photo.jpg": photo})
+    human.will("entry", "OK")
+    run = human.run(dag)
+    assert (run.state, run.asked[0].attachments["photo.jpg"] == photo) == ("success", True)
+    assert not (tmp_path / "site").exists()
+
+
 def test_attachments_of_other_operators_in_default_args_are_ignored(human):
     """Slack operators take a list of this name, which the standard HITL operators ignore."""
     with DAG("shared_defaults", default_args={"attachments": [{"color": "good"}]}) as dag:

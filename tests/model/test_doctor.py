@@ -7,6 +7,7 @@ from unittest import mock
 
 import pytest
 from airflow.models import Log
+from airflow.sdk import task
 from airflow.utils.session import create_session
 from dev.payments import Payments, add_step
 from sqlalchemy import delete
@@ -14,7 +15,7 @@ from starlette.testclient import TestClient
 
 from airflow_handoff._store import sql
 from airflow_handoff.doctor import examination
-from airflow_handoff.doctor.dag import doctor_dag
+from airflow_handoff.doctor.dag import check_worker, doctor_dag
 from airflow_handoff.operators.hitl import ApprovalOperator
 
 
@@ -34,6 +35,17 @@ def test_dag_proves_the_start_check(airflow, request, monkeypatch, has_plugin):
     states = [airflow.task_instance(dag_id, name).state for name in ("check_worker", "must_not_start")]
     assert states == (["success", "skipped"] if has_plugin else ["failed", "failed"])
     assert airflow.call("admin", "GET", f"{path}/R").json()["state"] == states[0]
+
+
+@pytest.mark.parametrize("is_shared", [True, False])
+def test_dag_checks_that_the_api_server_reads_what_a_worker_writes(airflow, monkeypatch, tmp_path, is_shared):
+    monkeypatch.setenv("AIRFLOW__HANDOFF__FILES_PATH", f"file://{tmp_path}")
+    monkeypatch.setattr(examination, "run_all_checks", lambda progress: [])
+    if not is_shared:
+        monkeypatch.setattr("airflow_handoff._store.objects.read_object", lambda *_: None)
+        monkeypatch.setattr("airflow_handoff._request.object_uploads._READ_BACK_ATTEMPTS", 1)
+    run = Payments(airflow, task(check_worker))
+    assert run.state("check_worker") == ("success" if is_shared else "failed")
 
 
 def findings(airflow):

@@ -69,6 +69,13 @@ def test_a_player_can_seek(run, wanted, status, sent, part):
     assert response.content == PHOTO[part]
 
 
+def test_a_player_that_does_not_accept_gzip_gets_no_content_encoding(run):
+    """With that header, Firefox shows a wrong length and cannot seek."""
+    response = fetch_file(run, "photo.jpg", range="bytes=0-", **{"accept-encoding": "identity"})
+    assert (response.status_code, response.content) == (206, PHOTO)
+    assert "content-encoding" not in response.headers
+
+
 def test_the_token_of_a_file_cannot_open_or_answer_the_request(airflow, run):
     url = link(run, "ada")
     page = run.open(None, url)

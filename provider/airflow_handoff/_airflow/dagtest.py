@@ -19,10 +19,10 @@ from typing import TYPE_CHECKING, Any
 from unittest import mock
 
 from airflow_handoff._airflow import plugin_calls
-from airflow_handoff._airflow.inprocess import get_in_process_api, write_dag
+from airflow_handoff._airflow.inprocess import get_in_process_api, use_private_file_store, write_dag
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.hitl.files import unpack_content
+from airflow_handoff.hitl.files import File, unpack_content
 
 if TYPE_CHECKING:
     from airflow.sdk import DAG
@@ -128,6 +128,7 @@ def run_dag(
     :raises LookupError: If *mocked_results* contains an unknown or mapped task.
     """
     _validate_mocked_tasks(dag, mocked_results or {})
+    use_private_file_store()  # A test may have changed the setting.
     write_dag(dag)
     loop = _PatchedLoop(choose_response, advance_clock, now, mocked_results or {}, started_by)
     run_conf = None if conf is None else dict(conf)
@@ -443,14 +444,17 @@ def is_waiting(waiting: WaitingTask) -> bool:
         return task is not None and str(task.state) == SUSPENDED_STATE
 
 
-def read_request_file(waiting: WaitingTask, sha256: str) -> bytes | None:
+def read_request_file(waiting: WaitingTask, file: File) -> bytes | None:
     """Return a file of a waiting task's request."""
-    from airflow_handoff._store import file_contents, records
+    from airflow_handoff._store import file_contents, objects, records
 
     record = records.read_attempt(waiting.ti_id)
     if not record:
         return None
-    return unpack_content(file_contents.read_from_xcom(record, sha256), sha256)
+    stored_copy = file_contents.read_from_xcom(record, file.sha256)
+    if stored_copy.stored_object is not None:
+        return objects.read_object(objects.ObjectKey(record.dag_id, record.run_id, file.sha256), file.size)
+    return unpack_content(stored_copy.data, file.sha256)
 
 
 def read_xcom(run: RunEnd, task_id: str, key: str, map_index: int, iteration: int | None = None) -> Any:

@@ -10,11 +10,13 @@ import os
 import secrets
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow import dagfiles
+from airflow_handoff.compat.settings import get_text
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.exceptions import HandoffError
 
@@ -36,6 +38,7 @@ def use_private_database(folder: Path) -> None:
     from airflow import settings
 
     dagfiles.remember_dags_folders()
+    use_private_file_store()
     dags_folder = folder / "dags"
     dags_folder.mkdir(parents=True)
     bundle_classpath = "airflow.dag_processing.bundles.local.LocalDagBundle"
@@ -63,6 +66,18 @@ def use_private_database(folder: Path) -> None:
     untyped_settings.configure_orm()
     _create_tables()
     get_in_process_api().transport  # noqa: B018 - starts it
+
+
+def use_private_file_store() -> None:
+    """Replace ``[handoff] files_path`` with a temporary folder. If it is empty, the lower limits stay."""
+    if get_text("files_path"):
+        os.environ["AIRFLOW__HANDOFF__FILES_PATH"] = f"file://{_create_file_folder().name}"
+
+
+@functools.cache
+def _create_file_folder() -> tempfile.TemporaryDirectory[str]:
+    """Return a folder that is removed when this process ends."""
+    return tempfile.TemporaryDirectory(prefix="handoff-files-")
 
 
 def _create_tables() -> None:

@@ -244,6 +244,13 @@ def resume_older_requests(ti: Any, approval_key: str) -> None:
     comms.pull_from_database(ti, Call.RESUME_OLDER + encode_json(approval_key))
 
 
+def read_back_object(ti: Any, sha256: str, size: int, timeout: float) -> str | None:
+    """Have the plugin read an object of this run, and return the problem if it fails."""
+    reply = comms.pull_from_database(ti, Call.READ_BACK + encode_json([sha256, size, timeout]))
+    problem: str | None = reply["problem"] if reply else None
+    return problem
+
+
 def add_run_note(ti: Any, text: str) -> None:
     """Append Markdown to the note of the Dag run."""
     comms.push_to_database(ti, XCom.RUN_NOTE, text)

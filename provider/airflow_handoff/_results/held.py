@@ -161,7 +161,7 @@ class HeldResult:
             shown_result = shown_result.model_copy(update={"table": table})
         if proposal.attached_content is not None:
             self._push_files({overflow.FILE_NAME: proposal.attached_content})
-        before_files = uploads.store_attachments(self._ti, proposal.build_before_attachments())
+        before_files = uploads.store_comparison_files(self._ti, proposal.build_before_attachments())
 
         self._log_warnings(proposal)
         if self.options.edit or proposal.table:

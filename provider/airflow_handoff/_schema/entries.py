@@ -16,7 +16,7 @@ from typing import Annotated, Any, ClassVar
 from pydantic import AliasChoices, AwareDatetime, BaseModel, ConfigDict, Field, ValidationError
 from pydantic_core import from_json
 
-from airflow_handoff._schema.formats import AUDIT_ENTRY, RECOVERY, FormatTooNew
+from airflow_handoff._schema.formats import AUDIT_ENTRY, OBJECT, RECOVERY, FormatTooNew
 from airflow_handoff._schema.keys import Event
 
 #: The fields that are dropped from an oversized entry, in this order. They are listed in ``omitted``.
@@ -73,11 +73,18 @@ class Voter(_Model):
 
 
 class StoredFile(_Model):
-    """The description of a file whose content is in other entries, or in an XCom."""
+    """The description of a file whose content is in other entries, in an XCom or in object storage."""
 
     name: str
     size: int
     sha256: str
+
+
+class StoredObject(_Model):
+    """A file in object storage. Its Dag, its run and its hash determine its path."""
+
+    version: int
+    size: int
 
 
 class StoredTable(_Model, extra="allow"):
@@ -470,7 +477,10 @@ class Draft(Details):
 
 
 class FilePart(Details):
-    """A part of a compressed file in Base64. The part -1 has only the *name* of an attachment."""
+    """A part of a compressed file in Base64. The part -1 has only the *name* of an attachment.
+
+    :param stored_object: In that part, if the attachment is in ``[handoff] files_path``.
+    """
 
     event = Event.FILE
 
@@ -478,6 +488,7 @@ class FilePart(Details):
     name: str | None = None
     part: int = 0
     data: str
+    stored_object: StoredObject | None = None
 
 
 class Ticket(Details):
@@ -525,6 +536,7 @@ def parse_details(event: str, text: str | None) -> Details:
     try:
         AUDIT_ENTRY.check_version(fields)
         RECOVERY.check_version(fields.get("recovery"))
+        OBJECT.check_version(fields.get("stored_object"))
         return MODELS_BY_EVENT[event].model_validate(fields)
     except FormatTooNew as error:
         return Unreadable(ti_id=ti_id, problem=str(error), is_too_new=True)

@@ -85,6 +85,9 @@ ITEMS = Format("items XCom", 1)
 #: Version 2 has the number of its ``parts``, of which the others are further XComs. It is written only for a
 #: file that has more than one. Since 0.9, rows have ``cells`` for the search, which other readers ignore.
 FILE = Format("file XCom", 2)
+#: Says that an attachment is in ``[handoff] files_path``. It is an XCom of its own, and a field of the file's
+#: audit log entry. Earlier releases ignore both, and so see a file that is no longer stored.
+OBJECT = Format("record of an attachment in object storage", 1)
 #: In serialized Dags and in the state of a request. ``hitl/guards/stored_rules.py`` reads tasks without one.
 TASK_RULES = Format("record of a task's rules", 1)
 #: A field of that record. It has its own version, so that earlier releases ignore it and can run the Dag.

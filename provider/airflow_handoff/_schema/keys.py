@@ -8,6 +8,8 @@ from uuid import UUID
 STATE = "handoff"
 #: The prefix of ``once()`` results in the task state store.
 ONCE_RESULT = "handoff_once_"
+#: See :func:`build_object_key`.
+OBJECT_SUFFIX = "_object"
 #: The XComs with the corrections and the excluded rows of a result. Unlike those of :class:`XCom`, they are
 #: only outputs, which Handoff never reads.
 DIFF = "diff"
@@ -122,6 +124,7 @@ class Call:
     EARLIER = "handoff_earlier_for_"
     RESUME_OLDER = "handoff_resume_older_"
     DELAYED_ANSWERS = "handoff_delayed_answers"
+    READ_BACK = "handoff_read_back_"
 
 
 CALLS = tuple(key for name, key in vars(Call).items() if name.isupper())
@@ -151,6 +154,11 @@ def build_file_part_key(sha256: str, number: int) -> str:
     if number == 0:
         return f"{XCom.FILE}{sha256}"
     return f"{XCom.FILE}{sha256}_{number}"
+
+
+def build_object_key(sha256: str) -> str:
+    """Return the key of the XCom that records that a file is in ``[handoff] files_path``."""
+    return f"{XCom.FILE}{sha256}{OBJECT_SUFFIX}"
 
 
 def decode_earliest_creation_time(attempt_ids: Iterable[object]) -> datetime:

@@ -116,7 +116,7 @@ class FileCollector:
         content = unpack_content(data, sha256)
         if content is not None:
             return content
-        # A large attachment is stored only with the runs that still exist, which are the latest.
+        # The database has a large attachment only for the runs that still exist, which are the latest.
         for ref in reversed(sources.names):
             try:
                 content = self._client.run(calls.download_file(ref, sha256))

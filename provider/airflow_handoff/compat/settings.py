@@ -1,4 +1,4 @@
-"""Read and validate numeric and boolean ``[handoff]`` settings.
+"""Read ``[handoff]`` settings, and validate the numeric and boolean ones.
 
 An invalid value is logged once and replaced by the default, so that a typo does not fail every task.
 """
@@ -69,6 +69,11 @@ def get_boolean(name: str) -> bool:
         return value
     _log_invalid_value(name, text, "True or False")
     return _BOOLEANS[get_default(name).lower()]
+
+
+def get_text(name: str) -> str:
+    """Read a string without the whitespace around it."""
+    return _read_option(name).strip()
 
 
 def parse_boolean(text: str) -> bool | None:

@@ -46,9 +46,12 @@ def doctor_dag(dag_id: str = "handoff_doctor", **arguments: Any) -> DAG:
 
 def check_worker(ti: Any = None) -> None:
     """Log the result of each check, and fail if there is an error."""
+    from airflow_handoff.doctor import files
     from airflow_handoff.doctor.examination import run_all_checks
 
     findings = run_all_checks(progress=log.info)
+    if not any(finding.check == "files-path" and finding.level == "error" for finding in findings):
+        findings += files.check_read_back(ti)
     if not plugin_calls.is_start_check_enabled(ti):
         message = "the server that this worker calls does not run the start check"
         findings.append(DoctorFinding("guard-off", "error", "execution API", message, START_CHECK_REMEDY))

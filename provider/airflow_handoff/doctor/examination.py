@@ -13,7 +13,7 @@ from airflow_handoff._store import inbox, variables
 from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.compat.versions import HAS_PARAM_SCHEMAS, IS_UNTESTED, LATEST_TESTED
 from airflow_handoff.coordinators.languages import Language
-from airflow_handoff.doctor import database, deployment, exercises, guards, patches, runtimes
+from airflow_handoff.doctor import database, deployment, exercises, files, guards, patches, runtimes
 from airflow_handoff.doctor.finding import DoctorFinding
 from airflow_handoff.doctor.imports import check_imports
 from airflow_handoff.doctor.probe import probe_program
@@ -77,6 +77,7 @@ def check_server() -> Iterator[DoctorFinding]:
             )
             advice = "generate one with `python -c 'import secrets; print(secrets.token_urlsafe(32))'`"
             yield DoctorFinding("short-key", "error", "[handoff] secret_key", message, advice)
+    yield from files.check_setting()
     for problem in deployment.describe_invalid_settings():
         subject = problem.partition(" is ")[0]
         yield DoctorFinding(
@@ -167,7 +168,8 @@ def run_all_checks(
     """
     Run every check that is possible on this host.
 
-    :param probing: Whether to start each bundle and wait for it to connect, and to call the execution API.
+    :param probing: Whether to start each bundle and wait for it to connect, and to call the execution API
+        and the store for attachments.
     :param progress: Called with a progress message before each slow step.
     """
     findings, valid_runtimes = check_configuration()
@@ -180,6 +182,7 @@ def run_all_checks(
     findings += [*patches.check_dag_parsers(), *runtimes.check_orphaned_processes()]
     if probing:
         findings += patches.check_execution_api()
+        findings += files.check_store()
     for name, coordinator in valid_runtimes.items():
         findings += runtimes.check_interpreters(name, coordinator)
         findings += runtimes.check_module_file(name, coordinator)

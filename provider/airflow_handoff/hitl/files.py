@@ -5,16 +5,27 @@ from __future__ import annotations
 import base64
 import hashlib
 import zlib
+from typing import NamedTuple
 
 from pydantic import BaseModel, ConfigDict
 
 MB = 1024 * 1024
 MAX_ATTACHMENTS = 10
-MAX_FILE_BYTES = 5 * MB
-MAX_TOTAL_BYTES = 10 * MB
 #: The proposed rows of a table as JSON. Restored rows and corrections can make the released ones larger.
 MAX_TABLE_BYTES = 20 * MB
 _MAX_UNPACKED_BYTES = 3 * MAX_TABLE_BYTES
+
+
+class SizeLimits(NamedTuple):
+    """The size of the largest attachment, and of all attachments of a request."""
+
+    file_bytes: int
+    total_bytes: int
+
+
+DATABASE_LIMITS = SizeLimits(5 * MB, 10 * MB)
+#: With ``[handoff] files_path``. The API server loads a whole file to verify it, even to serve a range.
+OBJECT_LIMITS = SizeLimits(25 * MB, 50 * MB)
 
 
 class File(BaseModel):

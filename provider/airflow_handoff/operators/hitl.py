@@ -159,7 +159,8 @@ class HITLOperator(attributes.BaseHITLOperator):
     :param note_on_run: Whether to append the outcome to the Dag run's note, for example "approve: approved by
         ada".
     :param attachments: Files for approvers to review, by name: ``bytes``, a string (the content) or a path
-        object. At most 10 files of 5 MB each, and 10 MB in all. (templated)
+        object. At most 10 files of 5 MB each, and 10 MB in all, or 25 MB and 50 MB with
+        ``[handoff] files_path``. (templated)
     :raises InvalidQuestion: If a literal argument is invalid. Templated arguments are validated at run time,
         before the request opens.
     """

@@ -451,9 +451,7 @@ def _build_request_from_state(task: dagtest.WaitingTask, state: RequestState, ro
         subject=question.subject,
         body=question.body,
         content=render_full_body(state),
-        attachments={
-            file.name: dagtest.read_request_file(task, file.sha256) or b"" for file in state.attachments
-        },
+        attachments={file.name: dagtest.read_request_file(task, file) or b"" for file in state.attachments},
         rows=list(review.released.values()) if review else (),
         options=question.options,
         form=form,
@@ -493,7 +491,7 @@ def _build_request_from_row(task: dagtest.WaitingTask, rounds: int) -> AskedRequ
 def _load_review(task: dagtest.WaitingTask, state: RequestState) -> TableReview | None:
     if not state.table:
         return None
-    return TableReview.load(state.table, lambda file: dagtest.read_request_file(task, file.sha256))
+    return TableReview.load(state.table, lambda file: dagtest.read_request_file(task, file))
 
 
 def _merge_patch_values(values: Mapping[str, Any], answer: ScriptedAnswer) -> dict[str, Any]:

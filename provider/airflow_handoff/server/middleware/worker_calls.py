@@ -20,7 +20,7 @@ from airflow_handoff._airflow import accounts
 from airflow_handoff._airflow.plugin_calls import RequesterInfo
 from airflow_handoff._airflow.supervisor import limits
 from airflow_handoff._schema import entries
-from airflow_handoff._schema.keys import Call, XCom
+from airflow_handoff._schema.keys import OBJECT_SUFFIX, Call, XCom
 from airflow_handoff._store import attempts, audit_log, dags, notes, records
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.compat import settings
@@ -29,7 +29,7 @@ from airflow_handoff.hitl.delivery.revocations import decode_users_key
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange, replay_body, transform_response
 from airflow_handoff.server.pages.request import stages
-from airflow_handoff.server.services import request_files
+from airflow_handoff.server.services import object_reads, request_files
 from airflow_handoff.server.services.audit import recording
 from airflow_handoff.server.services.request import is_handled_by_handoff
 from airflow_handoff.server.services.tasks import (
@@ -93,6 +93,7 @@ _CALLS_WITH_ARGUMENT: dict[str, Callable[[RequestRecord, str], Any]] = {
         argument.isdecimal() and recovery.read_once_results(record, int(argument))
     ),
     Call.DRAFTS: lambda record, argument: drafts.read_drafts(record, *decode_json(argument)),
+    Call.READ_BACK: lambda record, argument: object_reads.read_back(record, *decode_json(argument)),
     Call.CURRENT_ATTEMPTS: lambda record, argument: {
         "states": attempts.read_current_states(record.dag_id, record.run_id, decode_json(argument))
     },
@@ -172,6 +173,8 @@ def _store_pushed_value(record: RequestRecord, key: str, value: Any) -> None:
         audit_log.append_entry(details, record, record.task_id)
     elif key == XCom.DRAFT:
         drafts.store_draft(record, value["round"], value["content"])
+    elif key.startswith(XCom.FILE) and key.endswith(OBJECT_SUFFIX):
+        request_files.record_object(record, key.removeprefix(XCom.FILE).removesuffix(OBJECT_SUFFIX), value)
     elif key.startswith(XCom.FILE):
         request_files.archive_pushed_file(record, key.removeprefix(XCom.FILE), value)
     elif key != XCom.RUN_NOTE:

@@ -8,7 +8,8 @@ from starlette.responses import Response
 
 from airflow_handoff import workbook
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import records
+from airflow_handoff._schema.entries import Snapshot
+from airflow_handoff._store import file_contents, records
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl.files import File
 from airflow_handoff.server.errors import ApiError
@@ -53,9 +54,7 @@ def serve_file(user: BaseUser, task_key: TaskKey, sha256: str, table: str | None
         for file in snapshots.list_files(snapshot)
         if file.sha256 == sha256
     ]
-    if not matches:
-        raise ApiError(404, f"The request {task_key} has no file with this SHA-256.")
-    snapshot, file = matches[0]
+    snapshot, file = matches[0] if matches else _find_unlisted_object(user, task_key, sha256)
     if (content := request_files.read_file(record or task_key, file)) is None:
         raise ApiError(404, f"{file.name!r} is no longer stored. Only its name, size and hash are left.")
     if table is None:
@@ -67,6 +66,16 @@ def serve_file(user: BaseUser, task_key: TaskKey, sha256: str, table: str | None
                 f"{table}-{file.name[:-5]}.csv", workbook.render_csv(audit_table.columns, audit_table.rows)
             )
     raise ApiError(400, f"{file.name!r} has no table {table!r}.")
+
+
+def _find_unlisted_object(user: BaseUser, task_key: TaskKey, sha256: str) -> tuple[Snapshot, File]:
+    """Return an object that only its own audit log entry names, as of a deleted Dag, for a backup."""
+    if apiserver.may_access(user, "GET", "AUDIT_LOG", task_key.dag_id):
+        stored_object = file_contents.read_from_audit_log(task_key, sha256).stored_object
+        if stored_object is not None:
+            file = snapshots.from_stored_file(stored_object)
+            return snapshots.build_file_snapshot(None, [file]), file
+    raise ApiError(404, f"The request {task_key} has no file with this SHA-256.")
 
 
 def _authorize_and_read(

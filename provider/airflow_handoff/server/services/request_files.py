@@ -1,4 +1,4 @@
-"""Read, keep and serve the files of requests. These functions block on the database.
+"""Read, keep and serve the files of requests. These functions block on the database, and on the store.
 
 Callers must check that the user may see the request, and that the request lists the file.
 """
@@ -6,18 +6,20 @@ Callers must check that the user may see the request, and that the request lists
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from urllib.parse import quote
 
 from starlette.responses import Response
 
-from airflow_handoff._schema import entries
+from airflow_handoff._schema import entries, formats
 from airflow_handoff._store import audit_log, file_contents
 from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.compat import settings
 from airflow_handoff.hitl.files import File, pack_content, unpack_content
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables.review import TableReview
+from airflow_handoff.server.services import object_reads
+from airflow_handoff.server.services.object_reads import StoreOutage
 
 #: Attachments that compress to more than 256 KB would slow down Airflow's audit log page.
 _MAX_ARCHIVED_CHARS = 256 * 1024 * 4 // 3
@@ -28,13 +30,47 @@ def read_file(source: RequestRecord | TaskKey, file: File) -> bytes | None:
     """Return the verified content of a file, or ``None`` if no copy is left.
 
     :param source: The attempt, or the key of a task instance whose run may have been deleted.
+    :raises StoreOutage: If it is in ``[handoff] files_path``, which does not work.
     """
+    return FileReader().read_file(source, file)
+
+
+class FileReader:
+    """Reads the files for one page or answer, which must not wait for a failed store once for each file.
+
+    :param has_outage: Whether the store has already failed.
+    """
+
+    def __init__(self, *, has_outage: bool = False) -> None:
+        self._has_outage = has_outage
+
+    def read_file(self, source: RequestRecord | TaskKey, file: File) -> bytes | None:
+        """See :func:`read_file`."""
+        is_object = False
+        for copy in _iter_copies(source, file.sha256):
+            content = unpack_content(copy.data, file.sha256) if copy.data else None
+            if content is not None:
+                return content
+            is_object = is_object or copy.stored_object is not None
+        if not is_object:
+            return None
+        if self._has_outage:
+            raise StoreOutage
+        try:
+            return object_reads.read_object(_get_task_key(source), file)
+        except StoreOutage:
+            self._has_outage = True
+            raise
+
+
+def _iter_copies(source: RequestRecord | TaskKey, sha256: str) -> Iterator[file_contents.StoredCopy]:
     if isinstance(source, RequestRecord):
-        content = unpack_content(file_contents.read_from_xcom(source, file.sha256), file.sha256)
-        if content is not None:
-            return content
-        source = source.task_key
-    return unpack_content(file_contents.read_from_audit_log(source, file.sha256), file.sha256)
+        yield file_contents.read_from_xcom(source, sha256)
+    yield file_contents.read_from_audit_log(_get_task_key(source), sha256)
+
+
+def _get_task_key(source: RequestRecord | TaskKey) -> TaskKey:
+    return source.task_key if isinstance(source, RequestRecord) else source
 
 
 def load_table_review(source: RequestRecord | TaskKey, table: ShownTable) -> TableReview | None:
@@ -64,14 +100,29 @@ def archive_pushed_file(record: RequestRecord, sha256: str, xcom_value: object) 
         )
     data = str(xcom_value.get("data"))
     if "parts" in xcom_value:
-        data = file_contents.read_from_xcom(record, sha256)
+        data = file_contents.read_from_xcom(record, sha256).data
     should_archive = xcom_value["is_table"] or len(data) <= _MAX_ARCHIVED_CHARS
     if should_archive and unpack_content(data, sha256) is not None:
         _archive_if_missing(record, sha256, data)
 
 
+def record_object(record: RequestRecord, sha256: str, xcom_value: object) -> None:
+    """Note in the audit log that an attachment is in ``[handoff] files_path``, for when its run is gone."""
+    file = file_contents.parse_object_xcom(sha256, xcom_value)
+    if file is None or not settings.get_boolean("audit_snapshots"):
+        return
+    details = entries.FilePart(
+        sha256=sha256,
+        name=file.name[:_MAX_NAME_CHARS],
+        part=-1,
+        data="",
+        stored_object=entries.StoredObject(version=formats.OBJECT.version, size=file.size),
+    )
+    audit_log.append_entry(details, record, "handoff")
+
+
 def _archive_if_missing(record: RequestRecord, sha256: str, data: str) -> None:
-    if unpack_content(file_contents.read_from_audit_log(record.task_key, sha256), sha256) is None:
+    if unpack_content(file_contents.read_from_audit_log(record.task_key, sha256).data, sha256) is None:
         file_contents.copy_to_audit_log(record, sha256, data)
 
 

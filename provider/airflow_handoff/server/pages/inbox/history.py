@@ -31,7 +31,6 @@ from airflow_handoff.server.pages.request.timeline import (
     describe_logged_action,
 )
 from airflow_handoff.server.pages.task_facts import describe_task_result
-from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.audit import corrected_cells, effects, history, reading, snapshots
 from airflow_handoff.server.services.audit.history import ClosedRequest
 from airflow_handoff.server.services.audit.requests import RecordedRequest
@@ -39,7 +38,9 @@ from airflow_handoff.server.services.audit.round_entries import find_revised_rej
 from airflow_handoff.server.services.audit.snapshots import from_stored_file
 from airflow_handoff.server.services.descriptions import read_description, read_final_table
 from airflow_handoff.server.services.lists.runs import read_outcomes
+from airflow_handoff.server.services.object_reads import StoreOutage
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
+from airflow_handoff.server.services.request_files import FileReader
 from airflow_handoff.server.services.users.display_names import DisplayNames
 
 if TYPE_CHECKING:
@@ -105,6 +106,8 @@ def render_record_page(request: Request, task_key: TaskKey, user: BaseUser) -> R
     if current_record and current_record.row:
         current_url = build_page_url(request, current_record)
     names = DisplayNames(user)
+    formats = read_browser_formats(request)
+    reader = FileReader()
     return render_page(
         request,
         "record.html",
@@ -114,7 +117,7 @@ def render_record_page(request: Request, task_key: TaskKey, user: BaseUser) -> R
         names=names,
         sections=[
             _summarize_request(ClosedRequest(recorded, recorded.entries[-1].logged_at), names)
-            | _build_record_details(recorded, restricted_user, read_browser_formats(request), current_record)
+            | _build_record_details(recorded, restricted_user, formats, current_record, reader)
             for recorded in recorded_requests
         ],
         current=current_url,
@@ -196,7 +199,11 @@ def _find_uncounted_answers(recorded: RecordedRequest) -> set[int]:
 
 
 def _build_record_details(
-    recorded: RecordedRequest, restricted_user: str | None, formats: Formats, record: RequestRecord | None
+    recorded: RecordedRequest,
+    restricted_user: str | None,
+    formats: Formats,
+    record: RequestRecord | None,
+    reader: FileReader,
 ) -> dict[str, Any]:
     """Return the question and timeline.
 
@@ -217,7 +224,7 @@ def _build_record_details(
         "has_lone_text": snapshots.get_lone_text(question) is not None,
         "truncated": question.truncated or snapshots.is_truncated(question),
         "timeline": list(_iter_timeline_entries(recorded, question.subject, restricted_user, formats)),
-        "files": list(_iter_file_links(recorded, question, record or recorded.task_key)),
+        "files": list(_iter_file_links(recorded, question, record or recorded.task_key, reader)),
     }
 
 
@@ -249,7 +256,7 @@ def _iter_timeline_entries(
 
 
 def _iter_file_links(
-    recorded: RecordedRequest, question: entries.Snapshot, source: RequestRecord | TaskKey
+    recorded: RecordedRequest, question: entries.Snapshot, source: RequestRecord | TaskKey, reader: FileReader
 ) -> Iterator[dict[str, Any]]:
     """Yield each table and attachment, with the URL of its download if it is still stored."""
     files: list[tuple[str, File, str | None]] = []
@@ -277,7 +284,11 @@ def _iter_file_links(
         query = {"map_index": str(recorded.task_key.map_index)}
         if table_field:
             query["csv"] = table_field
-        url = None
-        if request_files.read_file(source, file) is not None:
-            url = f"{path}/{file.sha256}?{urlencode(query)}"
-        yield {"label": label, "file": file, "is_table": bool(table_field), "url": url}
+        url = f"{path}/{file.sha256}?{urlencode(query)}"
+        link = {"label": label, "file": file, "is_table": bool(table_field), "url": url}
+        try:
+            if reader.read_file(source, file) is None:
+                link["url"] = None
+        except StoreOutage:
+            link["is_unavailable"] = True
+        yield link

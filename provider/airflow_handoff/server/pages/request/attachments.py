@@ -1,10 +1,10 @@
-"""Preview the attachments of a request. These functions block on the database."""
+"""Preview the attachments of a request. These functions block on the database, and on the store."""
 
 from __future__ import annotations
 
 import codecs
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from airflow_handoff._store.records import RequestRecord
@@ -13,14 +13,16 @@ from airflow_handoff.hitl.presentation.field_changes import BEFORE_FILE_NAME
 from airflow_handoff.hitl.presentation.prose import Prose, describe_whitespace
 from airflow_handoff.hitl.presentation.text import reveal_invisible
 from airflow_handoff.hitl.presentation.unified_diff import DIFF_FILE_NAME, parse_hunks
+from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages.request import media
 from airflow_handoff.server.services import request_files
+from airflow_handoff.server.services.object_reads import StoreOutage
 
 _MAX_TEXT_LINES = 200
 _MAX_TEXT_CHARS = 40_000
 _MAX_COMPARED_CHARS = 400_000
 #: Formats whose source would tell an approver nothing.
-_DOCUMENT_START = re.compile(r"%PDF|\s*(<\?xml[^>]*>\s*)?<(!doctype|html|svg)", re.IGNORECASE)
+_DOCUMENT_START = re.compile(r"\s*(<\?xml[^>]*>\s*)?<(!doctype|html|svg)", re.IGNORECASE)
 _DIFF_CSS_CLASSES = {"+": "added", "-": "removed", "@": "soft"}
 
 
@@ -28,6 +30,7 @@ class Preview(NamedTuple):
     """An attachment to render.
 
     :param position: Its index among the request's attachments.
+    :param is_unavailable: Whether its store does not work at the moment.
     :param viewer: ``image``, ``pdf``, ``audio`` or ``video``, if the browser displays it.
     :param lines: The first lines of a text, each with its CSS class. Prose is one item.
     :param whitespace: The note on unusual whitespace in prose.
@@ -38,6 +41,7 @@ class Preview(NamedTuple):
     name: str
     position: int
     is_missing: bool = False
+    is_unavailable: bool = False
     viewer: str = ""
     lines: Sequence[tuple[str, str]] = ()
     is_partial: bool = False
@@ -58,21 +62,33 @@ class PlacedFiles(NamedTuple):
     listed: Sequence[Preview]
 
 
-def iter_previews(record: RequestRecord, attachments: Sequence[File]) -> Iterator[Preview]:
-    """Yield each attachment, with its viewer or the beginning of its text."""
+def build_previews(
+    record: RequestRecord, attachments: Sequence[File], error: ApiError | None = None
+) -> list[Preview]:
+    """Return each attachment, with its viewer or the beginning of its text.
+
+    :param error: Why the user's answer was not accepted.
+    """
+    reader = request_files.FileReader(has_outage=isinstance(error, StoreOutage))
+    previews = []
     for position, file in enumerate(attachments):
-        data = request_files.read_file(record, file)
         preview = Preview(file, reveal_invisible(file.name), position)
-        if data is None:
-            yield preview._replace(is_missing=True)
-            continue
-        media_type = media.detect_media_type(data)
-        if media_type is None:
-            yield _add_text_preview(preview, data)
-        elif media_type == media.PDF:
-            yield preview._replace(viewer="pdf")
-        else:
-            yield preview._replace(viewer=media_type.partition("/")[0])
+        try:
+            previews.append(_add_content(preview, reader.read_file(record, file)))
+        except StoreOutage:
+            previews.append(preview._replace(is_unavailable=True))
+    return previews
+
+
+def _add_content(preview: Preview, data: bytes | None) -> Preview:
+    if data is None:
+        return preview._replace(is_missing=True)
+    media_type = media.detect_media_type(data, preview.file.name)
+    if media_type is None:
+        return _add_text_preview(preview, data)
+    if media_type == media.PDF:
+        return preview._replace(viewer="pdf")
+    return preview._replace(viewer=media_type.partition("/")[0])
 
 
 def place_files(previews: Sequence[Preview], *, has_table: bool) -> PlacedFiles:
@@ -80,7 +96,7 @@ def place_files(previews: Sequence[Preview], *, has_table: bool) -> PlacedFiles:
     in_pane = []
     listed = []
     for preview in previews:
-        if preview.is_missing or preview.name in (BEFORE_FILE_NAME, DIFF_FILE_NAME):
+        if preview.is_missing or preview.is_unavailable or preview.name in (BEFORE_FILE_NAME, DIFF_FILE_NAME):
             listed.append(preview)
         else:
             in_pane.append(preview)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import re
 from collections.abc import Mapping
 
@@ -29,21 +30,36 @@ _SIGNATURES = {
     "video/mp4": rb"\x00...ftyp(iso[m2-6]|mp4[12]|avc1|dash|M4V |qt  )",
     "video/webm": rb"\x1a\x45\xdf\xa3.{,40}webm",
 }
+_PDF_HEADER = re.compile(rb"%PDF-[12]")
+#: Viewers look this far for the header and for the end of a PDF.
+_PDF_MARGIN_BYTES = 1024
 _BYTE_RANGE = re.compile(r"bytes=([0-9]{0,19})-([0-9]{0,19})")
 
 
-def detect_media_type(data: bytes) -> str | None:
+def detect_media_type(data: bytes, name: str = "") -> str | None:
     """Return the type that a file's first bytes indicate, if a browser may display it."""
     for media_type, signature in _SIGNATURES.items():
         if re.match(signature, data, re.DOTALL):
             return media_type
-    return None
+    return PDF if _is_pdf_with_leading_bytes(data, name) else None
+
+
+def _is_pdf_with_leading_bytes(data: bytes, name: str) -> bool:
+    """Tell such a PDF from a text that quotes a header, or an archive that contains one, by two signs."""
+    header = _PDF_HEADER.search(data[:_PDF_MARGIN_BYTES])
+    if header is None:
+        return False
+    leading_bytes = data[: header.start()].removeprefix(codecs.BOM_UTF8)
+    starts_blank = not leading_bytes.strip(b"\0\t\n\f\r ")
+    has_extension = name.lower().endswith(".pdf")
+    has_trailer = b"%%EOF" in data[-_PDF_MARGIN_BYTES:]
+    return sum((starts_blank, has_extension, has_trailer)) >= 2
 
 
 def serve_attachment(request: StoredRequest, sha256: str, request_headers: Mapping[str, str]) -> Response:
     """Return an attachment for display, or as a download if it has another type.
 
-    This blocks on the database. The caller must check that the user may read the request's page.
+    This blocks. The caller must check that the user may read the request's page.
     """
     attachments = content.read_request_files(request).attachments
     file = next((file for file in attachments if file.sha256 == sha256), None)
@@ -52,14 +68,17 @@ def serve_attachment(request: StoredRequest, sha256: str, request_headers: Mappi
     data = request_files.read_file(request.record, file)
     if data is None:
         raise ApiError(404, "This file is no longer stored.")
-    media_type = detect_media_type(data)
+    media_type = detect_media_type(data, file.name)
     if media_type is None:
         return request_files.build_download_response(file.name, data)
     headers = {
         "content-disposition": request_files.format_disposition("inline", file.name),
-        "content-encoding": "identity",  # Otherwise Airflow compresses it, which also breaks ranges.
         "accept-ranges": "bytes",  # Players need ranges to seek.
     }
+    # Otherwise Airflow compresses it, which breaks ranges. Firefox's player, which does not accept gzip,
+    # cannot seek in a response that has this header.
+    if "gzip" in request_headers.get("accept-encoding", ""):
+        headers["content-encoding"] = "identity"
     part = _parse_range(request_headers.get("range", ""), len(data))
     if part is None:
         return Response(data, 200, headers, media_type)

@@ -118,7 +118,7 @@ def build_page(
         return page
     files = content.read_request_files(request)
     page |= content.build_content(request, status, formats, has_table=files.table is not None)
-    page["attachments"] = list(attachments.iter_previews(request.record, files.attachments))
+    page["attachments"] = attachments.build_previews(request.record, files.attachments, error)
     page["placed_files"] = attachments.place_files(page["attachments"], has_table=files.table is not None)
     if status.kind == "pending":
         page["checklist"] = description.list_checklist_items(names.format_name)

@@ -33,6 +33,7 @@ from airflow_handoff.hitl.verdict import Counted, Decision, evaluate_event
 from airflow_handoff.hitl.votes import describe_vote_to_voter, explain_unneeded_approval
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.answers import shown_question, tables
+from airflow_handoff.server.services.answers.attachments import AttachmentCheck
 from airflow_handoff.server.services.answers.shown_question import ShownQuestion
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.users.access import Access, Denial, Viewer
@@ -65,6 +66,7 @@ class Submission:
     expected: ShownQuestion = field(default_factory=ShownQuestion)
     receipt: entries.Callback | None = None
     arrived_at: datetime = field(default_factory=lambda: datetime.now(timezone.utc))
+    attachment_check: AttachmentCheck = field(default_factory=AttachmentCheck, compare=False, repr=False)
 
     def identify_respondent(self, request: StoredRequest) -> Respondent:
         """Return the user as a respondent of *request*."""
@@ -117,7 +119,9 @@ def evaluate_answer(access: Access, submission: Submission) -> Decision | None:
         return None
     state = request.state
     now = datetime.now(timezone.utc)
-    checked_answer = tables.validate_corrections(request.record, state, submission.build_answer(request))
+    answer = submission.build_answer(request)
+    submission.attachment_check.require_attachments(request.record, state, answer)
+    checked_answer = tables.validate_corrections(request.record, state, answer)
     if isinstance(checked_answer, Refused):
         raise _convert_refusal(checked_answer, state)
     decision = evaluate_event(state, checked_answer, now, admitted=True)

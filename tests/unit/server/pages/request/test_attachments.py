@@ -15,9 +15,10 @@ def preview(monkeypatch):
     """A function that returns the previews of files by name. A file without content is missing."""
 
     def build_previews(contents):
-        monkeypatch.setattr(attachments.request_files, "read_file", lambda _, file: contents[file.name])
+        reader = attachments.request_files.FileReader
+        monkeypatch.setattr(reader, "read_file", lambda _self, _record, file: contents[file.name])
         files = [File.from_content(name, data or b"") for name, data in contents.items()]
-        return list(attachments.iter_previews(None, files))
+        return attachments.build_previews(None, files)
 
     return build_previews
 
@@ -42,6 +43,37 @@ def preview(monkeypatch):
 )
 def test_the_first_bytes_decide_the_type(data, media_type):
     assert media.detect_media_type(data) == media_type
+
+
+PDF = b"%PDF-1.7\n1 0 obj\n<<>>\nendobj\nstartxref\n9\n%%EOF\n"
+
+
+@pytest.mark.parametrize(
+    ("name", "data"),
+    [
+        ("a.pdf", b"\xef\xbb\xbf" + PDF),
+        ("a.pdf", b"\xef\xbb\xbf%PDF-1.4"),
+        ("scan", b"\r\n \0" + PDF),
+        ("A.PDF", b"--boundary\r\nContent-Type: application/pdf\r\n\r\n" + PDF),
+    ],
+)
+def test_a_pdf_with_leading_bytes_gets_the_viewer(preview, name, data):
+    assert preview({name: data})[0].viewer == "pdf"
+
+
+@pytest.mark.parametrize(
+    ("name", "data"),
+    [
+        ("notes.txt", b"\xef\xbb\xbf%PDF-1.7 is how such a file begins."),
+        ("notes.txt", b"The smallest example:\n" + PDF),
+        ("notes.pdf", b"Expected a file that begins with %PDF-1.7."),
+        ("late.pdf", b"x" * 1024 + PDF),
+    ],
+)
+def test_a_text_that_quotes_a_pdf_stays_text(preview, name, data):
+    (shown,) = preview({name: data})
+    assert not shown.viewer
+    assert "%PDF-1.7" in "".join(text for text, _ in shown.lines)
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,91 @@
+"""Keep a store that does not answer from holding the threads with which Airflow serves heartbeats."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections import deque
+from collections.abc import Callable
+from concurrent.futures import Future, wait
+from typing import TypeVar
+
+from airflow_handoff._store.objects import StoreUnavailable
+
+T = TypeVar("T")
+
+#: How long a caller waits, including the wait for its turn.
+DEADLINE_SECONDS = 10.0
+MAX_READS = 10
+#: If no read has begun or ended for this long, the store is silent and not just busy.
+MAX_SILENCE_SECONDS = 2.0
+
+
+class ReadPool:
+    """Runs each read in a thread of its own, because a client's call cannot be interrupted.
+
+    A read keeps its place after its caller has given up, so that a silent store gets no further ones.
+    """
+
+    def __init__(self, max_reads: int = MAX_READS, max_silence: float = MAX_SILENCE_SECONDS) -> None:
+        self._max_reads = max_reads
+        self._max_silence = max_silence
+        self._running_count = 0
+        self._last_progress_at = 0.0
+        self._queue: deque[object] = deque()
+        self._changed = threading.Condition()
+
+    def run_read(self, read: Callable[[], T], timeout: float = DEADLINE_SECONDS) -> T:
+        """Return the result of *read*.
+
+        :raises StoreUnavailable: If it takes more than *timeout* seconds, or the store is silent.
+        """
+        deadline = time.monotonic() + timeout
+        self._take_place(deadline)
+        result: Future[T] = Future()
+        # Unlike an executor's thread, a daemon does not delay the end of the process.
+        thread = threading.Thread(target=self._run, args=(read, result), name="handoff-read", daemon=True)
+        try:
+            thread.start()
+        except RuntimeError:
+            self._release_place()
+            raise
+        if not wait([result], deadline - time.monotonic()).done:
+            raise StoreUnavailable(f"[handoff] files_path has not answered within {timeout:g} seconds.")
+        return result.result()
+
+    def _take_place(self, deadline: float) -> None:
+        """Wait for a free place, in the order of arrival."""
+        turn = object()
+        with self._changed:
+            self._queue.append(turn)
+            try:
+                while self._running_count >= self._max_reads or self._queue[0] is not turn:
+                    self._wait_for_change(deadline)
+                self._running_count += 1
+                self._last_progress_at = time.monotonic()
+            finally:
+                self._queue.remove(turn)
+                self._changed.notify_all()
+
+    def _wait_for_change(self, deadline: float) -> None:
+        give_up_at = deadline
+        if self._running_count >= self._max_reads:
+            give_up_at = min(deadline, self._last_progress_at + self._max_silence)
+        seconds_left = give_up_at - time.monotonic()
+        if seconds_left <= 0:
+            raise StoreUnavailable("[handoff] files_path has not answered earlier reads yet.")
+        self._changed.wait(seconds_left)
+
+    def _run(self, read: Callable[[], T], result: Future[T]) -> None:
+        try:
+            result.set_result(read())
+        except Exception as error:
+            result.set_exception(error)
+        finally:
+            self._release_place()
+
+    def _release_place(self) -> None:
+        with self._changed:
+            self._running_count -= 1
+            self._last_progress_at = time.monotonic()
+            self._changed.notify_all()

@@ -1,0 +1,46 @@
+"""Accept an answer only if its attachments can be seen. This blocks on the database and on the store."""
+
+from __future__ import annotations
+
+from airflow_handoff._store.records import RequestRecord
+from airflow_handoff.hitl.files import File
+from airflow_handoff.hitl.question import REJECT, Answer
+from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.services.request_files import FileReader
+
+
+class AttachmentCheck:
+    """Reads each attachment once for an answer, which is validated again at every poll of its delay."""
+
+    def __init__(self) -> None:
+        self._reader = FileReader()
+        self._is_stored_by_hash: dict[str, bool] = {}
+
+    def require_attachments(self, record: RequestRecord, state: RequestState, answer: Answer) -> None:
+        """Raise an :class:`ApiError` if an attachment cannot be read, unless the answer is a rejection."""
+        if not needs_files(answer):
+            return
+        missing_names = [repr(file.name) for file in state.attachments if not self._is_stored(record, file)]
+        if missing_names:
+            raise build_missing_file_error(", ".join(missing_names))
+
+    def _is_stored(self, record: RequestRecord, file: File) -> bool:
+        if file.sha256 not in self._is_stored_by_hash:
+            self._is_stored_by_hash[file.sha256] = self._reader.read_file(record, file) is not None
+        return self._is_stored_by_hash[file.sha256]
+
+
+def needs_files(answer: Answer) -> bool:
+    """Return whether an answer depends on the files of its request. A rejection does not."""
+    return tuple(answer.chosen_options) != (REJECT,)
+
+
+def build_missing_file_error(names: str) -> ApiError:
+    """Return the error for an answer to a request that has lost these files."""
+    return ApiError(
+        409,
+        f"The stored copy of {names} was deleted or changed, so this answer cannot be accepted. Reject the "
+        "request, or clear its task to ask again.",
+        code="file_missing",
+    )
