@@ -6,10 +6,10 @@ from datetime import date
 from decimal import Decimal
 from pathlib import Path
 
-from airflow.sdk import ObjectStoragePath, dag
+from airflow.sdk import ObjectStoragePath, dag, task_group
 from pydantic import BaseModel
 
-from airflow_handoff.decorators import task
+from airflow_handoff.decorators import Question, task
 
 # [START invoice_extraction]
 SCANS = ObjectStoragePath(f"file://{Path(__file__).parent}/scans")
@@ -38,19 +38,24 @@ def invoice_extraction() -> None:
         return sorted(scan.name for scan in SCANS.iterdir())
 
     @task.approval(
-        subject="Do these fields match {{ task.op_kwargs.name }}?",
-        attachments={"scan.png": SCANS / "{{ task.op_kwargs.name }}"},
         edit=["supplier", "due", "total"],
         approve_if=lambda context, invoice: invoice.confidence >= 0.95,
     )
-    def extract(name: str) -> Invoice:
-        return extract_fields(SCANS / name)
+    def extract(name: str) -> Invoice | Question:
+        scan = SCANS / name
+        return Question(
+            subject=f"Do these fields match {name}?", result=extract_fields(scan), attachments={name: scan}
+        )
 
     @task
     def book(invoice: Invoice) -> str:
         return f"{invoice.total} EUR to {invoice.supplier}"
 
-    book.expand(invoice=extract.expand(name=list_scans()))
+    @task_group
+    def process(name: str) -> None:
+        book(extract(name))
+
+    process.expand(name=list_scans())
 
 
 invoice_extraction()

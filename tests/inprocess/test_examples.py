@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from datetime import timedelta
 from decimal import Decimal
 from pathlib import Path
@@ -278,9 +279,20 @@ def test_support_reply(human: Human) -> None:
 @pytest.mark.full
 def test_invoice_extraction(human: Human) -> None:
     """Only the uncertain invoice is reviewed, beside its own scan."""
-    human.will("extract", "Approve", form={"total": "1284.50"})
+    human.will("process.extract", "Approve", form={"total": "1284.50"})
     run = human.run(EXAMPLES / "invoice_extraction.py")
     (request,) = run.asked
-    assert request.attachments["scan.png"] == (EXAMPLES / "scans/INV-7718.png").read_bytes()
-    booked = [run.xcom("book", map_index=index) for index in range(2)]
+    assert request.attachments["INV-7718.png"] == (EXAMPLES / "scans/INV-7718.png").read_bytes()
+    booked = [run.xcom("process.book", map_index=index) for index in range(2)]
     assert booked == ["416.40 EUR to Holm Office Supplies", "1284.50 EUR to Lindqvist Freight"]
+
+
+def test_a_scan_that_is_too_large_stops_no_other_invoice(human: Human, tmp_path: Path) -> None:
+    """The error names the scan."""
+    shutil.copy(EXAMPLES / "invoice_extraction.py", tmp_path)
+    shutil.copytree(EXAMPLES / "scans", tmp_path / "scans")
+    (tmp_path / "scans/INV-7718.png").write_bytes(bytes(5_600_000))
+    run = human.run(tmp_path / "invoice_extraction.py")
+    assert run.xcom("process.book", map_index=0) == "416.40 EUR to Holm Office Supplies"
+    (error,) = (str(task.error) for task in run.end.tasks if task.error)
+    assert f"{tmp_path}/scans/INV-7718.png" in error

@@ -56,10 +56,10 @@ def test_a_corrected_draft_stands_beside_the_complaint(examples, axe):
 def test_extracted_fields_stand_beside_a_legible_scan(examples, axe):
     """On an A4 page that is 720 pixels wide, text of 11 points has 13 pixels."""
     run = start_run(examples, "invoice_extraction")
-    states = {("extract", 0): "success", ("extract", 1): examples.suspended_state}
+    states = {("process.book", 0): "success", ("process.extract", 1): examples.suspended_state}
     examples.wait_tasks(run.dag_id, run.run_id, states, timeout=300)
     with Browser() as browser:
         log_in(browser, examples, "bob")
-        browser.open(page_of(run, "extract") + "&map_index=1")
+        browser.open(page_of(run, "process.extract") + "&map_index=1")
         check_page(browser, axe, "fields_and_scan", (1440, 900))
         assert browser.find(".pane img").rect["width"] >= 720
