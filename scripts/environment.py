@@ -24,6 +24,7 @@ from scripts.airflow_releases import RELEASE_DAYS, get_resolver_options, resolve
 from scripts.installer import ROOT, TOOLS, InstallError, find_python, run_uv
 
 CURRENT_PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}"
+AMAZON_PROVIDER = "apache-airflow-providers-amazon[s3fs]"
 
 
 @dataclass(frozen=True)
@@ -84,6 +85,13 @@ ENVIRONMENTS |= {
         ENVIRONMENTS["3.4"],
         groups=("test",),
         packages=("apache-airflow-providers-cncf-kubernetes>=12", "apache-airflow-providers-edge3>=5"),
+    ),
+    # For attachments in S3. The newest one also has the server, for dev/s3.py.
+    "3.1-s3": replace(ENVIRONMENTS["3.1"], packages=(AMAZON_PROVIDER,)),
+    "3.4-s3": replace(
+        ENVIRONMENTS["3.4"],
+        groups=("test",),
+        packages=(AMAZON_PROVIDER, "moto[s3]>=5", "flask", "flask-cors"),
     ),
     # The packages of Amazon MWAA's image, for dev/managed.py.
     "3.3.1-fab": Environment(
