@@ -137,8 +137,7 @@ async def answer_page(request: Request, task_key: TaskKeyParam, user: User, sent
     notice = forms.read_notice(sent, user)
     if notice and notice.get("back") == build_page_url(request, stored_request.record):
         notice["back"] = ""
-    answered_run = notice.get("run") if notice else None
-    has_run_changed = answered_run not in (None, [record.dag_id, record.run_id])
+    has_run_changed = forms.is_lookalike(record, notice)
     return await run_in_threadpool(
         _render_request_page, request, stored_request, user, notice=notice, has_run_changed=has_run_changed
     )
@@ -259,12 +258,13 @@ def _redirect_after_answer(
     position_query = position.encode_position(left="") if position else None
     draft_key = browser_storage.build_storage_key(stored_request.record, user)
     run = (stored_request.record.dag_id, stored_request.record.run_id)
+    subject = stored_request.question.subject
     if stored_request.state and stored_request.state.table:
         Reviewer(user).release_request(stored_request)
-        notice = forms.build_notice_query(user, "Answer saved.", forget=draft_key, run=run)
+        notice = forms.build_notice_query(user, "Answer saved.", forget=draft_key, run=run, subject=subject)
         return RedirectResponse(join_query(page_url, position_query, notice), 303)
     text = receipt.confirm_answer(stored_request, answer, read_browser_formats(request))
-    notice = forms.build_notice_query(user, "Answer saved:", text, draft_key, page_url, run)
+    notice = forms.build_notice_query(user, "Answer saved:", text, draft_key, page_url, run, subject)
     if position is None:
         Reviewer(user).release_request(stored_request)
         return RedirectResponse(join_query(page_url, notice), 303)

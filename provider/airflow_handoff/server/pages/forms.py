@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qsl
 
@@ -18,6 +18,7 @@ from airflow_handoff.server.services import signing
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
+    from airflow_handoff._store.records import RequestRecord
     from airflow_handoff.server.services.users.identity import SignedUser
 
 #: The lifetime of a CSRF token, in seconds.
@@ -61,14 +62,17 @@ def build_notice_query(
     forget: str = "",
     back: str = "",
     run: tuple[str, str] | None = None,
+    subject: str = "",
 ) -> str:
     """Return the query parameter that shows a confirmation on the next page.
 
     :param forget: The storage key of the changes that were sent, which that page removes from the browser.
     :param back: The URL of the answered request, if the next page shows something else.
     :param run: The Dag ID and the run ID of the answered request, for a page that waits for the next one.
+    :param subject: The subject of the answered request, for :func:`is_lookalike`.
     """
-    signed_notice = sign_value([title, text, forget, back, run], f"notice:{user.get_id()}")
+    fields = [title, text, forget, back, run, _hash_subject(subject) if subject else ""]
+    signed_notice = sign_value(fields, f"notice:{user.get_id()}")
     return f"sent={signed_notice}"
 
 
@@ -77,7 +81,20 @@ def read_notice(parameter: str, user: BaseUser | SignedUser) -> dict[str, Any] |
     fields = read_signed_value(parameter, f"notice:{user.get_id()}")
     if not fields:
         return None
-    return {"kind": "good", **dict(zip(("title", "text", "forget", "back", "run"), fields, strict=False))}
+    names = ("title", "text", "forget", "back", "run", "subject_hash")
+    return {"kind": "good", **dict(zip(names, fields, strict=False))}
+
+
+def is_lookalike(record: RequestRecord, notice: Mapping[str, Any] | None) -> bool:
+    """Return whether a request has the subject of the one that *notice* confirms, but is in another run."""
+    if notice is None or record.row is None or notice.get("run") == [record.dag_id, record.run_id]:
+        return False
+    return notice.get("subject_hash") == _hash_subject(record.row.subject)
+
+
+def _hash_subject(subject: str) -> str:
+    """Shorten a subject, which can be too long for a URL."""
+    return hashlib.sha256(ascii(subject).encode()).hexdigest()[:12]
 
 
 def create_csrf_token(audience: str) -> str:

@@ -81,6 +81,15 @@ async def test_reviewing_one_by_one_announces_another_run(api):
     assert "review" not in re.search('href="([^"]+)">Back to requests', page.text)[1]
 
 
+async def test_another_run_with_another_subject_needs_no_warning(api, dag_id):
+    for run_id in ("a", "b"):
+        rows.add_run(dag_id, run_id)
+        rows.add_task(dag_id, run_id, "ask", asked=rows.build_question(f"Remove post {run_id}?", form={}))
+    page = await answer_page(api, await open_url(api, "/handoff/next?list=review%3D1"))
+    assert page.url.params["run_id"] == "b"
+    assert "another run" not in page.text
+
+
 async def test_a_generated_run_id_is_only_in_the_details(api, dag_id):
     run_id = "manual__2020-01-05T09:30:12.123456+00:00"
     rows.add_run(dag_id, run_id)
