@@ -109,6 +109,16 @@ def test_the_inbox_says_when_the_server_cannot_be_reached(inbox, site, browser):
     browser.until("recovery", lambda: browser.run(SHOW_TAB) or "cannot be reached" not in browser.text())
 
 
+def test_an_inbox_that_refills_offers_to_review_one_by_one(airflow, run, site, browser):
+    inbox = Tab(browser, site, f"/handoff/inbox?dag={run.dag_id}&run_id=S")
+    assert "Review one by one" not in browser.text()
+    with site.lock:
+        run.call("rita", "POST", run.path.removesuffix("/R"), dag_run_id="S", logical_date=None)
+    browser.until("button", lambda: browser.run(SHOW_TAB) or "Review one by one" in browser.text())
+    inbox.submit("#review")
+    assert "2 requests left" in browser.text()
+
+
 @pytest.mark.full
 def test_the_inbox_keeps_a_selection_and_the_row_under_the_pointer(run, inbox, site, browser):
     def point_at(selector):

@@ -121,6 +121,7 @@
       if (!offer.hidden) return;
       [list, update] = [update, null];
       document.querySelector(".tabs .badge").textContent = list.dataset.total;
+      document.querySelector("#review")?.toggleAttribute("hidden", !list.querySelector(".review"));
       list.dispatchEvent(new Event("handoff-list", { bubbles: true }));
     };
     for (const type of ["pointerout", "change", "focusout"]) addEventListener(type, () => setTimeout(showUpdate, 500));
