@@ -47,7 +47,8 @@ def reserve_first_free(
     """
     reviewer = Reviewer(user)
     if not keys:
-        return reviewer.reserve_free_request([])
+        reviewer.end_reservation()
+        return None
     viewer = ListViewer(user)
 
     def build_candidate(request: StoredRequest) -> Candidate:

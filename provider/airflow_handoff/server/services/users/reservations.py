@@ -71,6 +71,10 @@ class Reviewer:
         candidate = self._choose_candidate(previous, candidates)
         return candidate.request if candidate else None
 
+    def end_reservation(self) -> None:
+        """End the user's reservation, whichever request it is for."""
+        update_reservations(self._remove_reservation)
+
     def release_request(self, request: StoredRequest) -> None:
         """End the user's reservation, unless it is for another request."""
 
