@@ -113,15 +113,16 @@ class Reviewer:
         ends = [reservation.until for reservation in holders.values()]
         if own is not None:  # A colleague who came later does not take the request away.
             ends = [end for end in ends if end < own.until]
-        deadline = request.deadline
-        if deadline is not None:  # It must not time out because a colleague has walked away.
-            ends = [end for end in ends if end < deadline]
         return len(ends) >= _count_places(request)
 
     def _select_holders(self, reservations: Reservations, request: StoredRequest) -> dict[str, Reservation]:
-        """Return a request's reservations, without those of users who have since voted in any channel."""
+        """Return the reservations that count, without those of users who have since voted in any channel."""
         pseudonym = self._hash_request(request)
-        holders = {user: held for user, held in reservations.items() if held.request == pseudonym}
+        holders = {
+            user: held
+            for user, held in reservations.items()
+            if held.request == pseudonym and not _is_cut_short(held, request.deadline)
+        }
         state = request.copy_with_vote_counted().state
         if state is None:
             return holders
@@ -129,7 +130,7 @@ class Reviewer:
             if vote.respondent is None or vote.responded_at is None:
                 continue
             voter = self._hash_user(vote.respondent.id)
-            if voter in holders and holders[voter].until - LIFETIME <= vote.responded_at:
+            if voter in holders and _get_start(holders[voter]) <= vote.responded_at:
                 del holders[voter]
         return holders
 
@@ -142,6 +143,18 @@ class Reviewer:
 
     def _hash_text(self, text: str) -> str:
         return hmac.new(self._secret, f"reservation {text}".encode(), "sha256").hexdigest()[:16]
+
+
+def _get_start(reservation: Reservation) -> datetime:
+    return reservation.until - LIFETIME
+
+
+def _is_cut_short(reservation: Reservation, deadline: datetime | None) -> bool:
+    """Return whether half of the time that was left has passed. Its user may have walked away."""
+    if deadline is None:
+        return False
+    start = _get_start(reservation)
+    return datetime.now(timezone.utc) >= start + (deadline - start) / 2
 
 
 def _count_places(request: StoredRequest) -> int:

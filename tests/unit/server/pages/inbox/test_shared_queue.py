@@ -5,18 +5,22 @@
 from __future__ import annotations
 
 import contextlib
+import heapq
 import html
 import random
 import re
 from datetime import timedelta
+from urllib.parse import urlencode
 
 import pytest
+import time_machine
 
 pytest.importorskip("airflow.models.hitl", reason="needs Airflow")
 
 from airflow import settings
 from dev import rows
 from sqlalchemy import event
+from tests.tiers import mark_full
 from tests.unit.server.conftest import ROOT_PATH
 from tests.unit.server.pages.forms import form_of, send
 from tests.unit.server.pages.inbox.listed_requests import ask, subjects
@@ -80,6 +84,12 @@ class Tab:
 def team(api, monkeypatch):
     monkeypatch.setattr(store, "MAX_WAIT_SECONDS", 60)  # A busy machine must not look like a lock.
     return [Tab(api, user) for user in TEAM]
+
+
+@pytest.fixture
+def clock():
+    with time_machine.travel(rows.utcnow(), tick=False) as traveller:
+        yield traveller
 
 
 def fill_queue(dag_id, count, **arguments):
@@ -201,10 +211,57 @@ async def test_the_list_of_all_requests_moves_on_after_a_vote(team, dag_id):
     assert await team[0].approve() == "r1"
 
 
-@pytest.mark.parametrize(("minutes", "second_choice"), [(9, "r0"), (30, "r1")])
-async def test_a_request_that_is_due_soon_is_never_passed_over(team, dag_id, minutes, second_choice):
-    fill_queue(dag_id, 2, deadline=rows.utcnow() + timedelta(minutes=minutes))
-    assert [await tab.start() for tab in team[:2]] == ["r0", second_choice]
+@pytest.mark.parametrize(("minutes_left", "minutes_reserved"), [(1, 0.5), (9, 4.5), (15, 7.5), (30, 10)])
+async def test_a_reservation_lasts_half_of_the_time_that_was_left(
+    team, dag_id, clock, minutes_left, minutes_reserved
+):
+    fill_queue(dag_id, 3, deadline=rows.utcnow() + timedelta(minutes=minutes_left))
+    alice, bob, admin = team
+    assert await alice.start() == "r0"
+    clock.shift(timedelta(minutes=minutes_reserved, seconds=-1))
+    await alice.open(f"/handoff/answer?dag_id={dag_id}&run_id=run&task_id=r0")
+    assert await bob.start() == "r1"
+    clock.shift(1)
+    assert await admin.start() == "r0"
+    assert 'id="taken"' not in admin.page.text
+    await alice.start("r0")
+    assert 'id="taken"' in alice.page.text
+
+
+async def review_arriving_items(team, dag_id, clock, *, count, delay, seed, query=""):
+    """Return how many items time out, if one arrives every 20 seconds and the team starts after *delay*."""
+    began, choices = rows.utcnow(), random.Random(seed)
+    events = [(20 * number, "arrive", f"r{number}") for number in range(count)]
+    events += [(20 * number + 15 * 60, "expire", f"r{number}") for number in range(count)]
+    events += [(delay + choices.uniform(0, 20), "review", index) for index in range(len(team))]
+    heapq.heapify(events)
+    unanswered, timed_out = {f"r{number}" for number in range(count)}, set()
+    while unanswered:
+        second, action, target = heapq.heappop(events)
+        clock.move_to(began + timedelta(seconds=second))
+        if action == "arrive":
+            ask(dag_id, target, deadline=rows.utcnow() + timedelta(minutes=15))
+        elif action == "expire" and target in unanswered:
+            rows.change_task(dag_id, "run", target, state="failed")
+            unanswered.remove(target)
+            timed_out.add(target)
+        elif action == "review":
+            tab = team[target]
+            if tab.page and (subject := tab.subject) in unanswered:
+                await tab.approve()
+                rows.change_task(dag_id, "run", subject, state="success")
+                unanswered.remove(subject)
+            else:
+                assert not (tab.page and tab.subject) or tab.subject in timed_out, "A review was wasted."
+                await tab.open(f"/handoff/next?{urlencode({'list': f'review=1&{query}'})}")
+            heapq.heappush(events, (second + (48 if tab.subject else 15), "review", target))
+    return len(timed_out)
+
+
+@pytest.mark.parametrize("seed", [1, *mark_full(2, 3)])
+@pytest.mark.parametrize("count", [6, *mark_full(100)])
+async def test_a_team_that_starts_ten_minutes_late_lets_nothing_time_out(team, dag_id, clock, count, seed):
+    assert await review_arriving_items(team, dag_id, clock, count=count, delay=10 * 60, seed=seed) == 0
 
 
 async def test_a_request_with_groups_is_never_passed_over(team, dag_id):
