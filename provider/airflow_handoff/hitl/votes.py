@@ -111,6 +111,14 @@ def count_filled_slots(rules: Rules, votes: Sequence[Vote]) -> int:
     return min(len(approved), needed_approvals(rules) - sum(unfilled(rules.groups, approved).values()))
 
 
+def count_open_slots(rules: Rules, votes: Sequence[Vote], group_names: Collection[str]) -> int:
+    """Count the quorum slots that further approvals can fill, if their users are in exactly these groups."""
+    approved = list_seated_users(seat_votes(rules, votes))
+    other_groups = [group for group in rules.groups if group.name not in group_names]
+    slots_of_others = sum(unfilled(other_groups, approved).values())
+    return needed_approvals(rules) - count_filled_slots(rules, votes) - slots_of_others
+
+
 def has_quorum(rules: Rules, votes: Sequence[Vote]) -> bool:
     """Return whether the approvals among *votes* fill every quorum slot."""
     return count_filled_slots(rules, votes) >= needed_approvals(rules)

@@ -6,6 +6,7 @@ Nothing that saves an answer or lists requests reads a reservation. These functi
 from __future__ import annotations
 
 import hmac
+import json
 from collections.abc import Sequence
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, NamedTuple
@@ -17,9 +18,10 @@ from airflow_handoff._store.reservations import (
     update_reservations,
 )
 from airflow_handoff.compat import secrets
-from airflow_handoff.hitl.policy import needed_approvals
-from airflow_handoff.hitl.votes import count_filled_slots
+from airflow_handoff.hitl.approvers import list_group_delegators
+from airflow_handoff.hitl.votes import count_open_slots
 from airflow_handoff.server.services.request import StoredRequest
+from airflow_handoff.server.services.users.access import ListViewer
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
@@ -37,39 +39,55 @@ class Candidate(NamedTuple):
     awaits_user: bool
 
 
+class _Places(NamedTuple):
+    """The places of a request that a user shares with the colleagues who have the same groups.
+
+    :param request: The request, with its latest vote counted.
+    :param size: How many of these users can review it at once without wasting a review.
+    """
+
+    request: StoredRequest
+    pseudonym: str
+    size: int
+
+
 class Reviewer:
     """A logged-in user, who has at most one reservation."""
 
     def __init__(self, user: BaseUser) -> None:
         self._secret = secrets.read_api_secret().encode()
         self._pseudonym = self._hash_user(str(user.get_id()))
+        self._viewer = ListViewer(user)
 
     def reserve_request(self, request: StoredRequest) -> bool:
         """Reserve a request that needs the user's answer. Return whether colleagues hold all its places."""
-        previous = update_reservations(lambda reservations: self._add_reservation(reservations, request))
-        colleagues = self._select_holders(previous, request).keys() - {self._pseudonym}
-        return len(colleagues) >= _count_places(request)
+        places = self._find_places(request)
+        previous = update_reservations(lambda reservations: self._add_reservation(reservations, places))
+        colleagues = self._select_holders(previous, places).keys() - {self._pseudonym}
+        return len(colleagues) >= places.size
 
     def find_free_request(self, candidates: Sequence[Candidate]) -> StoredRequest | None:
         """Return the first request that colleagues have not taken, without reserving it."""
-        candidate = self._choose_candidate(read_reservations(), candidates)
-        return candidate.request if candidate else None
+        index = self._find_free_index(read_reservations(), self._list_places(candidates))
+        return None if index is None else candidates[index].request
 
     def reserve_free_request(self, candidates: Sequence[Candidate]) -> StoredRequest | None:
         """Reserve and return the first request that colleagues have not taken.
 
         If there is none, the user's reservation ends.
         """
+        all_places = self._list_places(candidates)
 
         def move_reservation(reservations: Reservations) -> Reservations:
-            choice = self._choose_candidate(reservations, candidates)
-            if choice is None or not choice.awaits_user:
+            index = self._find_free_index(reservations, all_places)
+            places = None if index is None else all_places[index]
+            if places is None:
                 return self._remove_reservation(reservations)
-            return self._add_reservation(reservations, choice.request)
+            return self._add_reservation(reservations, places)
 
         previous = update_reservations(move_reservation)
-        candidate = self._choose_candidate(previous, candidates)
-        return candidate.request if candidate else None
+        index = self._find_free_index(previous, all_places)
+        return None if index is None else candidates[index].request
 
     def end_reservation(self) -> None:
         """End the user's reservation, whichever request it is for."""
@@ -77,53 +95,79 @@ class Reviewer:
 
     def release_request(self, request: StoredRequest) -> None:
         """End the user's reservation, unless it is for another request."""
+        pseudonym = self._find_places(request).pseudonym
 
         def remove_if_held(reservations: Reservations) -> Reservations:
-            if self._pseudonym in self._select_holders(reservations, request):
+            own = reservations.get(self._pseudonym)
+            if own is not None and own.request == pseudonym:
                 return self._remove_reservation(reservations)
             return reservations
 
         update_reservations(remove_if_held)
 
-    def _add_reservation(self, reservations: Reservations, request: StoredRequest) -> Reservations:
-        if self._pseudonym in self._select_holders(reservations, request):
+    def _list_places(self, candidates: Sequence[Candidate]) -> list[_Places | None]:
+        """Return the user's places in each candidate, or ``None`` if it does not await the user."""
+        return [self._find_places(request) if awaits_user else None for request, awaits_user in candidates]
+
+    def _find_places(self, request: StoredRequest) -> _Places:
+        """Return the user's places. Each round and each question of a task has its own."""
+        name = f"request {request.record.ti_id} {request.question_number}"
+        request = request.copy_with_vote_counted()
+        state = request.state
+        if state is None or state.policy is None:
+            return _Places(request, self._hash_text(name), size=1)
+        group_names = self._list_group_names(request) if state.policy.groups else []
+        if group_names:
+            name += f" {json.dumps(group_names)}"
+        # A user whose approval is not needed can still reject.
+        size = max(count_open_slots(state.policy, state.votes, group_names), 1)
+        return _Places(request, self._hash_text(name), size)
+
+    def _list_group_names(self, request: StoredRequest) -> list[str]:
+        """Return the request's groups that have the user or one of the user's current delegators."""
+        access = self._viewer.check_access(request)
+        state = access.request.state
+        if state is None or state.policy is None:
+            return []
+        delegators = list_group_delegators(state, access.respondent, datetime.now(timezone.utc))
+        users = (access.respondent, *delegators)
+        groups = state.policy.groups
+        return [group.name for group in groups if any(user.is_one_of(group.people) for user in users)]
+
+    def _add_reservation(self, reservations: Reservations, places: _Places) -> Reservations:
+        if self._pseudonym in self._select_holders(reservations, places):
             return reservations
-        reservation = Reservation(self._hash_request(request), datetime.now(timezone.utc) + LIFETIME)
+        reservation = Reservation(places.pseudonym, datetime.now(timezone.utc) + LIFETIME)
         return {**reservations, self._pseudonym: reservation}
 
     def _remove_reservation(self, reservations: Reservations) -> Reservations:
         return {user: reservation for user, reservation in reservations.items() if user != self._pseudonym}
 
-    def _choose_candidate(
-        self, reservations: Reservations, candidates: Sequence[Candidate]
-    ) -> Candidate | None:
-        for candidate in candidates:
-            if not candidate.awaits_user or not self._is_taken(reservations, candidate.request):
-                return candidate
+    def _find_free_index(
+        self, reservations: Reservations, all_places: Sequence[_Places | None]
+    ) -> int | None:
+        for index, places in enumerate(all_places):
+            if places is None or not self._is_taken(reservations, places):
+                return index
         return None
 
-    def _is_taken(self, reservations: Reservations, request: StoredRequest) -> bool:
+    def _is_taken(self, reservations: Reservations, places: _Places) -> bool:
         """Return whether the user should leave a request to colleagues."""
-        holders = self._select_holders(reservations, request)
+        holders = self._select_holders(reservations, places)
         own = holders.pop(self._pseudonym, None)
-        if not holders:
-            return False
-        if request.state and request.state.policy and request.state.policy.groups:
-            return False  # The colleagues may be unable to fill this user's place.
         ends = [reservation.until for reservation in holders.values()]
         if own is not None:  # A colleague who came later does not take the request away.
             ends = [end for end in ends if end < own.until]
-        return len(ends) >= _count_places(request)
+        return len(ends) >= places.size
 
-    def _select_holders(self, reservations: Reservations, request: StoredRequest) -> dict[str, Reservation]:
+    def _select_holders(self, reservations: Reservations, places: _Places) -> dict[str, Reservation]:
         """Return the reservations that count, without those of users who have since voted in any channel."""
-        pseudonym = self._hash_request(request)
         holders = {
             user: held
             for user, held in reservations.items()
-            if held.request == pseudonym and not _is_cut_short(held, request.deadline)
+            if held.request == places.pseudonym and not _is_cut_short(held, places.request.deadline)
         }
-        state = request.copy_with_vote_counted().state
+        state = places.request.state
         if state is None:
             return holders
         for vote in (*state.earlier, *state.votes):
@@ -136,10 +180,6 @@ class Reviewer:
 
     def _hash_user(self, user_id: str) -> str:
         return self._hash_text(f"user {user_id}")
-
-    def _hash_request(self, request: StoredRequest) -> str:
-        """Return the pseudonym of a request. Each round and each question of a task has its own."""
-        return self._hash_text(f"request {request.record.ti_id} {request.question_number}")
 
     def _hash_text(self, text: str) -> str:
         return hmac.new(self._secret, f"reservation {text}".encode(), "sha256").hexdigest()[:16]
@@ -155,12 +195,3 @@ def _is_cut_short(reservation: Reservation, deadline: datetime | None) -> bool:
         return False
     start = _get_start(reservation)
     return datetime.now(timezone.utc) >= start + (deadline - start) / 2
-
-
-def _count_places(request: StoredRequest) -> int:
-    """Return how many users can review a request at once without wasting a review."""
-    state = request.copy_with_vote_counted().state
-    if state is None or state.policy is None:
-        return 1
-    missing_approvals = needed_approvals(state.policy) - count_filled_slots(state.policy, state.votes)
-    return max(missing_approvals, 1)

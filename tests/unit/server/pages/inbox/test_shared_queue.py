@@ -7,6 +7,7 @@ from __future__ import annotations
 import contextlib
 import heapq
 import html
+import json
 import random
 import re
 from datetime import timedelta
@@ -29,8 +30,7 @@ from tests.unit.server.pages.test_busy_inbox import extract_text, open_url
 
 from airflow_handoff._store import reservations as store
 from airflow_handoff._store import variables
-from airflow_handoff.hitl.policy import GroupRule, Rules
-from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.hitl.policy import GroupRule, Rules, unique_users
 from airflow_handoff.server.pages.inbox import list_query
 from airflow_handoff.server.services.lists import next_request
 from airflow_handoff.server.services.users import reservations
@@ -99,6 +99,16 @@ def fill_queue(dag_id, count, **arguments):
     return names
 
 
+def require_groups(*groups, **rules):
+    """Return the arguments of a request, given each group's quorum and members."""
+    group_rules = [
+        GroupRule(name=f"group{number}", required=required, people=names.split())
+        for number, (required, names) in enumerate(groups)
+    ]
+    users = unique_users(user for group in group_rules for user in group.people)
+    return {"policy": Rules(first=users, groups=group_rules, **rules), "people": users}
+
+
 @contextlib.contextmanager
 def record_statements():
     statements = []
@@ -114,8 +124,9 @@ def record_statements():
 
 
 @pytest.mark.parametrize("count", [2, 3, 4, pytest.param(30, marks=pytest.mark.slow)])
-async def test_three_users_waste_no_review_and_miss_no_request(team, dag_id, count):
-    unanswered = set(fill_queue(dag_id, count))
+@pytest.mark.parametrize("arguments", [{}, require_groups((1, " ".join(TEAM)))], ids=["plain", "one-group"])
+async def test_three_users_waste_no_review_and_miss_no_request(team, dag_id, count, arguments):
+    unanswered = set(fill_queue(dag_id, count, **arguments))
     choices = random.Random(count)
     postponed = {tab.user: set() for tab in team}
     for tab in team:
@@ -264,11 +275,46 @@ async def test_a_team_that_starts_ten_minutes_late_lets_nothing_time_out(team, d
     assert await review_arriving_items(team, dag_id, clock, count=count, delay=10 * 60, seed=seed) == 0
 
 
-async def test_a_request_with_groups_is_never_passed_over(team, dag_id):
-    users = tuple(map(Respondent.from_value, TEAM))
-    policy = Rules(first=users, groups=(GroupRule(name="Legal", required=1, people=users),))
-    fill_queue(dag_id, 2, policy=policy, people=TEAM)
-    assert [await tab.start() for tab in team] == ["r0"] * 3
+@pytest.mark.parametrize(
+    ("groups", "approvals", "choices"),
+    [
+        ([(1, "alice bob admin")], 1, "r0 r1 r2"),
+        ([(2, "alice bob admin")], 1, "r0 r0 r1"),
+        ([(1, "alice bob"), (1, "admin")], 1, "r0 r1 r0"),
+        ([(1, "alice bob admin"), (1, "carl")], 3, "r0 r0 r1"),
+        ([(1, "alice bob admin"), (1, "alice bob admin")], 1, "r0 r0 r1"),
+        ([(1, "alice bob admin"), (1, "bob carl")], 1, "r0 r0 r1"),
+    ],
+)
+async def test_users_of_the_same_groups_share_places(team, dag_id, groups, approvals, choices):
+    fill_queue(dag_id, 3, **require_groups(*groups, required_approvals=approvals))
+    assert [await tab.start() for tab in team] == choices.split()
+    assert not any('id="taken"' in tab.page.text for tab in team)
+
+
+@pytest.mark.parametrize(
+    ("delegations", "choices"),
+    [
+        ({"lea": "alice", "finn": "bob"}, "r0 r0 r1"),
+        ({"lea": "alice", "leo": "bob"}, "r0 r1 r2"),
+        ({"lea": "alice", "finn": "bob", "fay": "admin"}, "r0 r0 r0"),
+    ],
+)
+async def test_a_delegate_has_the_groups_of_her_delegators(team, dag_id, delegations, choices):
+    fill_queue(dag_id, 3, **require_groups((1, "lea leo admin"), (1, "finn fay")))
+    items = [{"from": name, "to": to, "until": "2099-01-01T00:00:00Z"} for name, to in delegations.items()]
+    variables.update_variable("handoff_delegations", lambda _: json.dumps(items))
+    assert [await tab.start() for tab in team] == choices.split()
+
+
+async def test_the_rest_of_a_complete_group_can_still_reject(team, api, dag_id):
+    fill_queue(dag_id, 2, **require_groups((1, "alice bob"), (1, "admin")))
+    alice, bob, admin = team
+    assert [await alice.start(), await admin.start(), await alice.approve()] == ["r0", "r0", "r1"]
+    assert await subjects(api, dag_id, user="bob") == ["r0", "r1"]
+    assert await bob.start() == "r0"
+    assert 'id="taken"' not in bob.page.text
+    assert await admin.start() == "r0"
 
 
 async def test_the_next_request_of_a_run_is_a_free_one(team, api, dag_id):
