@@ -15,7 +15,6 @@ from airflow_handoff._store.records import (
     parse_request_record,
     select_request_columns,
 )
-from airflow_handoff._store.sql import sort_query
 from airflow_handoff.compat.versions import HAS_PARTITIONS
 
 
@@ -35,7 +34,8 @@ def read_task_instances(
         )
         is_wanted = is_newer if newer else ~is_newer
         query = (
-            select_request_columns()
+            select(TI.id)
+            .join(DagRun, (DagRun.dag_id == TI.dag_id) & (DagRun.run_id == TI.run_id))
             .where(
                 TI.dag_id == record.dag_id,
                 TI.task_id == record.task_id,
@@ -45,5 +45,9 @@ def read_task_instances(
         )
         if HAS_PARTITIONS:
             query = query.where(DagRun.partition_key == record.partition_key)  # None becomes IS NULL.
-        query = sort_query(query, DagRun.run_after.desc(), DagRun.id.desc())
-        return [parse_request_record(row) for row in session.execute(query.limit(limit))]
+        # Sorting whole rows is slow.
+        ti_ids = list(session.scalars(query.order_by(DagRun.run_after.desc(), DagRun.id.desc()).limit(limit)))
+        if not ti_ids:
+            return []
+        rows = {row.id: row for row in session.execute(select_request_columns().where(TI.id.in_(ti_ids)))}
+    return [parse_request_record(rows[ti_id]) for ti_id in ti_ids if ti_id in rows]
