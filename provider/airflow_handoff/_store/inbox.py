@@ -17,6 +17,7 @@ from airflow.models.xcom import XComModel
 from sqlalchemy import (
     JSON,
     DateTime,
+    LargeBinary,
     Text,
     and_,
     case,
@@ -194,16 +195,25 @@ def match_word_in_task(word: str) -> ColumnElement[bool]:
 
 
 def read_keys(
-    filters: RequestFilters, order: Order, *, active: bool = True, with_votes: bool = False
+    filters: RequestFilters,
+    order: Order,
+    *,
+    active: bool = True,
+    with_votes: bool = False,
+    voter_id: str = "",
 ) -> list[RequestKey]:
     """Return the sorted keys of all matching requests.
 
     :param active: Whether to include only tasks in :data:`ACTIVE_STATES`. Otherwise those come first.
     :param with_votes: Whether to omit open requests without a vote. The others may be counting their first.
+    :param voter_id: Omit the open requests whose first vote is by this user. The others may be counting
+        a correction, which discards that vote.
     """
     query = _select_keys(filters, active)
     if with_votes:
         query = query.where(~_match_open_requests() | (_select_state_field("votes") != "[]"))
+    if voter_id:
+        query = query.where(~_match_open_requests() | ~_match_first_voter(voter_id))
     sort_columns = _build_sort_columns(order)
     if not active:
         sort_columns = (_rank_by_progress(), *sort_columns)
@@ -280,6 +290,22 @@ def _match_open_requests() -> ColumnElement[bool]:
     return HITLDetail.responded_at.is_(None) & TI.state.in_(sorted(SUSPENDED_STATES))
 
 
+def _match_first_voter(user_id: str) -> ColumnElement[bool]:
+    """Match the requests whose first current vote is by a user. The result is never NULL."""
+    voter_id = func.coalesce(_select_after_resume(_select_state_field("votes", 0, "respondent", "id")), "")
+    if get_dialect() == "mysql":  # Its text comparisons ignore case and accents.
+        return cast(voter_id, LargeBinary) == user_id.encode()
+    return voter_id == user_id
+
+
+def _select_after_resume(column: Any) -> Any:
+    """Select a part of the state, or NULL if the task has never resumed. Reading the state is slow.
+
+    A task that resumes is queued again, but keeps its start date.
+    """
+    return case((TI.queued_dttm <= TI.start_date, null()), else_=column)
+
+
 def _rank_by_progress() -> ColumnElement[int]:
     """Rank unanswered requests first, and then those whose answer may be a vote that is being counted."""
     from airflow.models.hitl import HITLDetail
@@ -306,11 +332,13 @@ def _select_keys(filters: RequestFilters, active: bool) -> AnySelect:
     return query
 
 
-def _select_state_field(*path: str) -> Any:
+def _select_state_field(*path: str | int) -> Any:
     """Select a field of the request state as text, with or without the envelopes of Airflow 3.1."""
     kwargs = literal_column("task_instance.next_kwargs", JSON)
     plain_path = (STATE, *path)
-    envelope_path = tuple(part for name in plain_path for part in ("__var", name))
+    envelope_path: tuple[str | int, ...] = ()
+    for step in plain_path:  # Only mappings have an envelope.
+        envelope_path += ("__var", step) if isinstance(step, str) else (step,)
     return cast(func.coalesce(kwargs[plain_path].as_string(), kwargs[envelope_path].as_string()), Text)
 
 
@@ -331,8 +359,7 @@ def _build_asked_at_column(dialect: str) -> Any:
         timestamp = func.replace(func.replace(text, "T", " "), "Z", "")
     if dialect == "mysql":
         timestamp = func.timestamp(timestamp)
-    # Reading the state is slow. A task that resumes is queued again, but keeps its start date.
-    stored_time = case((TI.queued_dttm <= TI.start_date, null()), else_=timestamp)
+    stored_time = _select_after_resume(timestamp)
     return func.coalesce(stored_time, HITLDetail.created_at, type_=HITLDetail.created_at.type).label(
         "asked_at"
     )

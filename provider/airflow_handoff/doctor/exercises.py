@@ -103,7 +103,7 @@ def _build_filters() -> inbox.RequestFilters:
 
 def _query_inbox() -> None:
     for order in get_args(inbox.Order):
-        inbox.read_keys(_build_filters(), order, with_votes=True)
+        inbox.read_keys(_build_filters(), order, with_votes=True, voter_id="ada")
     inbox.read_id_page(_build_filters(), after_ti_id=None, limit=1)
     inbox.load_records([str(uuid.uuid4())])
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 from urllib.parse import urlencode
 
@@ -66,19 +66,20 @@ def reserve_next_request(
     user: BaseUser, dag_id: str, run_id: str, position: ListQuery | None
 ) -> StoredRequest | None:
     """Reserve a run's oldest request that waits for the user and is free. Blocks on the database."""
-    keys = _list_awaiting_keys(user, dag_id, run_id, position)
+    keys = _put_seen_last(_list_awaiting_keys(user, dag_id, run_id), position)
     return next_request.reserve_first_free(user, keys, is_personal=True)
 
 
-def _list_awaiting_keys(
-    user: BaseUser, dag_id: str, run_id: str, position: ListQuery | None
-) -> Sequence[RequestKey]:
-    """List a run's requests that wait for the user. Those that the user has left for later come last."""
-    filters = RequestFilters(dag_ids=[dag_id], run_id=run_id)
-    keys = inbox.list_keys(user, "mine", filters, "oldest").keys
-    if position is None:
-        return keys
-    return sorted(keys, key=lambda key: position.has_seen(key.ti_id))
+def _list_awaiting_keys(user: BaseUser, dag_id: str, run_id: str) -> inbox.ListedKeys:
+    """List a run's requests that wait for the user."""
+    return inbox.list_keys(user, "mine", RequestFilters(dag_ids=[dag_id], run_id=run_id), "oldest")
+
+
+def _put_seen_last(keys: inbox.ListedKeys, position: ListQuery | None) -> Iterator[RequestKey]:
+    """Yield the requests that the user has left for later after the others."""
+    position = position or ListQuery()
+    yield from (key for key in keys if not position.has_seen(key.ti_id))
+    yield from (key for key in keys if position.has_seen(key.ti_id))
 
 
 @router.get("/progress/next")
@@ -107,11 +108,11 @@ def _build_request_url(request: Request, stored_request: StoredRequest, position
 def report_progress(request: Request, dag_id: _Identifier, run_id: _Identifier, user: User) -> Response:
     """Return the user's next request of a run without reserving it, or else why there is none."""
     position = read_position(request)
-    keys = _list_awaiting_keys(user, dag_id, run_id, position)
-    if waiting := next_request.find_first_free(user, keys):
+    keys = _list_awaiting_keys(user, dag_id, run_id)
+    if waiting := next_request.find_first_free(user, _put_seen_last(keys, position)):
         url = _build_request_url(request, waiting, position)
         return JSONResponse({"next": {"url": url, "subject": shorten_text(waiting.question.subject, 120)}})
-    if keys:
+    if any(keys):
         return JSONResponse({"taken": "Colleagues opened your other requests of this run recently."})
     runs = records.read_runs(run_id, dag_id)
     ending = _ENDINGS.get(runs[0].state) if runs else None

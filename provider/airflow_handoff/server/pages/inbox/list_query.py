@@ -49,7 +49,7 @@ class ListQuery:
     review: int = 0
     #: The short IDs of the requests that the user has moved past, without separators.
     seen: str = ""
-    #: The number of requests that the list had when the user opened one, such as ``12`` or ``500+``.
+    #: The number of requests that the list had when the user opened one, such as ``12`` or ``100+``.
     left: str = ""
     order: Order = "oldest"
     per_page: int = 25
@@ -96,9 +96,9 @@ class ListQuery:
         """Return the query parameter of :func:`read_position`. In it, each ``page`` is one request."""
         return urlencode({"list": self.encode(per_page=1, **overrides)})
 
-    def count_left(self, total: int, *, is_capped: bool) -> ListQuery:
+    def count_left(self, count: inbox.Count) -> ListQuery:
         """Return a copy with the number of requests in the list."""
-        return replace(self, left=f"{total}+" if is_capped else str(total))
+        return replace(self, left=str(count))
 
     def has_seen(self, ti_id: str) -> bool:
         """Return whether the user has moved past a request."""
@@ -116,8 +116,13 @@ class ListQuery:
 
     def forget_unlisted(self, keys: Iterable[RequestKey]) -> ListQuery:
         """Return a copy that remembers only the requests which the list still has."""
-        listed_ids = {abbreviate_id(key.ti_id) for key in keys}
-        return replace(self, seen="".join(short_id for short_id in self._seen_ids if short_id in listed_ids))
+        unlisted_ids = set(self._seen_ids)
+        for key in keys:
+            if not unlisted_ids:
+                break
+            unlisted_ids.discard(abbreviate_id(key.ti_id))
+        listed_ids = [short_id for short_id in self._seen_ids if short_id not in unlisted_ids]
+        return replace(self, seen="".join(listed_ids))
 
     @functools.cached_property
     def _seen_ids(self) -> list[str]:

@@ -180,7 +180,7 @@ def _hash_request_page(
         )
         for request, description in zip(page.requests, descriptions, strict=True)
     ]
-    return hashlib.sha256(ascii((page.total, versions, obstacles)).encode()).hexdigest()[:16]
+    return hashlib.sha256(ascii((page.list_length, versions, obstacles)).encode()).hexdigest()[:16]
 
 
 def _build_inbox_content(
@@ -192,7 +192,7 @@ def _build_inbox_content(
     obstacles: Sequence[Sequence[Obstacle]],
 ) -> dict[str, Any]:
     first_position = query.offset + 1
-    counted_query = query.count_left(page.total, is_capped=page.is_capped)
+    counted_query = query.count_left(page.list_length)
     is_selectable = query.view != "asked"
     formats = read_browser_formats(request)
     outcomes = {} if is_selectable else read_outcomes(page.requests)
@@ -222,7 +222,12 @@ def _build_inbox_content(
         option for stored_request in page.requests for option in stored_request.question.options
     )
     options = [option for option, _ in option_counts.most_common()]
-    return {"rows": rows, "total": page.total, "capped": page.is_capped, "options": options}
+    return {
+        "rows": rows,
+        "total": page.list_length.total,
+        "capped": page.list_length.is_capped,
+        "options": options,
+    }
 
 
 def _get_batch_audience(user: BaseUser) -> str:
@@ -324,5 +329,5 @@ async def answer_many(request: Request, user: User, airflow: Client) -> Response
 @router.get("/badge.svg")
 def badge(user: User, fresh: str = "") -> Response:
     """Render the navigation icon with the number of requests waiting for the user."""
-    number = inbox.count_answerable_requests(user, is_fresh=bool(fresh))
-    return Response(render_template("badge.svg", number=number), media_type="image/svg+xml")
+    count = inbox.count_answerable_requests(user, is_fresh=bool(fresh))
+    return Response(render_template("badge.svg", count=count), media_type="image/svg+xml")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from itertools import chain, islice
 from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import urlencode
 
@@ -54,20 +55,21 @@ def show_next(request: Request, user: User, sent: str = "") -> Response:
     position = read_position(request) or ListQuery()
     notice_query = urlencode({"sent": sent}) if sent else ""
     start = position.page - 1
-    listed = inbox.list_keys(user, position.view, position.filters, position.order, min_count=start + 1)
-    position = position.forget_unlisted(listed.keys)
+    listed = inbox.list_keys(user, position.view, position.filters, position.order)
+    position = position.forget_unlisted(listed.candidates)
     # The requests before the one at which the user has started come last.
-    ordered_keys = [*listed.keys[start:], *listed.keys[:start]]
-    unseen_keys = [key for key in ordered_keys if not position.has_seen(key.ti_id)]
+    ordered_keys = chain(islice(listed, start, None), islice(listed, start))
+    unseen_keys = (key for key in ordered_keys if not position.has_seen(key.ti_id))
     is_personal = position.view in inbox.PERSONAL_VIEWS
     chosen = next_request.reserve_first_free(user, unseen_keys, is_personal=is_personal)
     if chosen is not None:
-        position = position.count_left(len(listed.keys), is_capped=listed.is_capped)
+        position = position.count_left(listed.count_requests())
         url = join_query(build_page_url(request, chosen.record), position.encode_position(), notice_query)
         return RedirectResponse(url, 303)
     remainder_query = ""
-    if listed.keys:
-        remainder = Remainder(taken=len(unseen_keys), seen=len(listed.keys) - len(unseen_keys))
+    if keys := list(listed):
+        seen_count = sum(position.has_seen(key.ti_id) for key in keys)
+        remainder = Remainder(taken=len(keys) - seen_count, seen=seen_count)
         remainder_query = f"rest={forms.sign_value(remainder, _get_audience(user))}"
     return RedirectResponse(join_query(build_list_url(request, position), remainder_query, notice_query), 303)
 

@@ -7,7 +7,7 @@ import json
 import time
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timezone
-from itertools import islice
+from itertools import islice, tee
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
 from airflow_handoff._airflow import apiserver
@@ -17,7 +17,7 @@ from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.cache import LruCache
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users.access import ListViewer, Viewer
-from airflow_handoff.server.services.users.identity import require_session
+from airflow_handoff.server.services.users.identity import require_session, to_respondent
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
@@ -29,94 +29,108 @@ PERSONAL_VIEWS: tuple[View, ...] = ("mine", "votes")
 READ_PERMISSION: Final = ("GET", "HITL_DETAIL")
 ANSWER_PERMISSION: Final = ("PUT", "HITL_DETAIL")
 #: Views that depend on votes stop counting here, because they must read each request's state.
-MAX_COUNT = 500
+MAX_COUNT = 100
 #: The lifetime in seconds and the size of the cache for the navigation badge.
 CACHE_SECONDS = 10.0
 MAX_CACHED_USERS = 4_096
 
 
+class Count(NamedTuple):
+    """The length of a list. If it is capped, there are more than *total* requests."""
+
+    total: int
+    is_capped: bool
+
+    def __str__(self) -> str:
+        return f"{self.total}+" if self.is_capped else str(self.total)
+
+
 class RequestPage(NamedTuple):
-    """One page of a list. If it is capped, there are more than *total* requests."""
+    """One page of a list."""
 
     requests: tuple[StoredRequest, ...]
-    total: int
-    is_capped: bool = False
+    list_length: Count
     #: The key of the page's last request, as it was when the list was sorted.
-    last_key: inbox.RequestKey | None = None
+    last_key: inbox.RequestKey | None
 
 
-class ListedKeys(NamedTuple):
-    """The sorted keys of a list. If it is capped, it has further requests."""
+class ListedKeys:
+    """The sorted keys of a list. Iterating blocks on the database, and checks each request at most once.
 
-    keys: Sequence[inbox.RequestKey]
-    is_capped: bool
+    :param candidates: The keys of all requests that may be in the list.
+    :param matches: Yields the candidates that are in the list. Defaults to all of them.
+    """
+
+    def __init__(
+        self, candidates: Sequence[inbox.RequestKey], matches: Iterator[inbox.RequestKey] | None = None
+    ) -> None:
+        self.candidates = candidates
+        self._matches = matches
+
+    def __iter__(self) -> Iterator[inbox.RequestKey]:
+        if self._matches is None:
+            return iter(self.candidates)
+        self._matches, matches = tee(self._matches)
+        return matches
+
+    def count_requests(self, min_count: int = 0) -> Count:
+        """Count the requests. If that loads them, stop at :data:`MAX_COUNT` or at a larger *min_count*."""
+        if self._matches is None:
+            return Count(len(self.candidates), is_capped=False)
+        limit = max(MAX_COUNT, min_count)
+        found_count = len(list(islice(self, limit + 1)))
+        return Count(min(found_count, limit), is_capped=found_count > limit)
 
 
 def list_requests(
     user: BaseUser, view: View, filters: inbox.RequestFilters, order: inbox.Order, limit: int, offset: int
 ) -> RequestPage:
     """Load one page of :func:`list_keys`. Blocks on the database."""
-    listed = list_keys(user, view, filters, order, min_count=offset + limit)
-    page = listed.keys[offset : offset + limit]
+    listed = list_keys(user, view, filters, order)
+    count = listed.count_requests(min_count=offset + limit)
+    page = list(islice(listed, offset, offset + limit))
     records = inbox.load_records([key.ti_id for key in page])
     requests = tuple(StoredRequest.from_record_ignoring_errors(record) for record in records.values())
     last_key = page[-1] if page else None
-    return RequestPage(requests, total=len(listed.keys), is_capped=listed.is_capped, last_key=last_key)
+    return RequestPage(requests, count, last_key)
 
 
-def list_keys(
-    user: BaseUser, view: View, filters: inbox.RequestFilters, order: inbox.Order, *, min_count: int = 0
-) -> ListedKeys:
+def list_keys(user: BaseUser, view: View, filters: inbox.RequestFilters, order: inbox.Order) -> ListedKeys:
     """List the requests that *user* may read. Blocks on the database.
 
     :param view: ``mine`` (waiting for the user), ``votes`` (those that already have votes), ``all``
         (pending) or ``asked`` (from runs that the user triggered).
-    :param min_count: How many keys the caller needs, if that is more than :data:`MAX_COUNT`.
     """
     is_personal = view in PERSONAL_VIEWS
     if view == "asked":
         filters = dataclasses.replace(filters, started_by=apiserver.list_recorded_names(user))
     is_pending = view != "asked" or filters.is_pending
-    keys = inbox.read_keys(filters, order, active=is_pending, with_votes=view == "votes")
+    voter_id = to_respondent(user).id if is_personal else ""
+    keys = inbox.read_keys(filters, order, active=is_pending, with_votes=view == "votes", voter_id=voter_id)
     listed_dags = {key.dag_id for key in keys}
     permissions = (READ_PERMISSION, ANSWER_PERMISSION) if is_personal else (READ_PERMISSION,)
     dag_ids = filter_permitted_dags(user, listed_dags, *permissions)
     if dag_ids != listed_dags:
         require_session(user)
     keys = [key for key in keys if key.dag_id in dag_ids]
-    resumed_requests = {}
-    if is_pending:
-        resumed_requests = _load_resumed_pending(keys)
-        keys = [key for key in keys if key.is_open or key.ti_id in resumed_requests]
-    count_limit = len(keys)
     if is_personal:
-        count_limit = max(MAX_COUNT, min_count)
         viewer = ListViewer(user)
         viewer.assume_permission(dag_ids)
-        answerable_keys = _iter_answerable_keys(viewer, keys, resumed_requests, with_votes=view == "votes")
-        keys = list(islice(answerable_keys, count_limit + 1))
-    elif filters.awaited_names:
-        count_limit = max(MAX_COUNT, min_count)
-        keys = list(
-            islice(_iter_awaiting_keys(filters.awaited_names, keys, resumed_requests), count_limit + 1)
-        )
-    return ListedKeys(keys[:count_limit], is_capped=len(keys) > count_limit)
+        return ListedKeys(keys, _iter_answerable_keys(viewer, keys, with_votes=view == "votes"))
+    if filters.awaited_names:
+        return ListedKeys(keys, _iter_awaiting_keys(filters.awaited_names, keys))
+    return ListedKeys(_drop_closed_requests(keys) if is_pending else keys)
 
 
-def _load_resumed_pending(keys: Sequence[inbox.RequestKey]) -> dict[str, StoredRequest]:
-    """Return the pending requests whose task has been resumed. In a paused Dag, they stay in that state."""
-    records = inbox.load_records([key.ti_id for key in keys if not key.is_open])
-    requests = {ti_id: StoredRequest.from_record_ignoring_errors(record) for ti_id, record in records.items()}
-    return {
-        ti_id: request.copy_with_vote_counted() for ti_id, request in requests.items() if request.is_pending
-    }
+def _drop_closed_requests(keys: Sequence[inbox.RequestKey]) -> list[inbox.RequestKey]:
+    """Keep the pending requests. This loads only those whose task has been resumed."""
+    resumed_keys = (key for key in keys if not key.is_open)
+    pending_ids = {key.ti_id for key, _ in _iter_pending_requests(resumed_keys)}
+    return [key for key in keys if key.is_open or key.ti_id in pending_ids]
 
 
 def _iter_answerable_keys(
-    viewer: Viewer,
-    keys: Sequence[inbox.RequestKey],
-    resumed_requests: dict[str, StoredRequest],
-    with_votes: bool,
+    viewer: Viewer, keys: Sequence[inbox.RequestKey], with_votes: bool
 ) -> Iterator[inbox.RequestKey]:
     """Yield the requests that the user may answer and has not voted on."""
 
@@ -135,7 +149,7 @@ def _iter_answerable_keys(
     # Only these requests are loaded.
     candidates = set(filter(may_concern_user, {key.assignees for key in keys}))
     candidate_keys = (key for key in keys if key.assignees in candidates)
-    for key, request in _iter_requests(candidate_keys, resumed_requests):
+    for key, request in _iter_pending_requests(candidate_keys):
         if with_votes and not (request.state and request.state.votes):
             continue
         if viewer.check_access(request).is_awaited:
@@ -143,7 +157,7 @@ def _iter_answerable_keys(
 
 
 def _iter_awaiting_keys(
-    names: frozenset[str], keys: Sequence[inbox.RequestKey], resumed_requests: dict[str, StoredRequest]
+    names: frozenset[str], keys: Sequence[inbox.RequestKey]
 ) -> Iterator[inbox.RequestKey]:
     """Yield the requests that need the answer of an assignee or a delegate with one of these names."""
 
@@ -154,7 +168,7 @@ def _iter_awaiting_keys(
     assignee_lists = {key.assignees for key in keys}
     candidates = {text for text in assignee_lists if includes_user(_parse_assignees(text))}
     candidate_keys = (key for key in keys if key.assignees in candidates)
-    for key, request in _iter_requests(candidate_keys, resumed_requests):
+    for key, request in _iter_pending_requests(candidate_keys):
         if includes_user(request.list_awaited_users(now)):
             yield key
 
@@ -163,24 +177,22 @@ def _parse_assignees(assignees_json: str) -> list[Respondent]:
     return [Respondent.from_value(assignee) for assignee in json.loads(assignees_json) or ()]
 
 
-def _iter_requests(
-    keys: Iterator[inbox.RequestKey], resumed_requests: dict[str, StoredRequest]
+def _iter_pending_requests(
+    keys: Iterator[inbox.RequestKey],
 ) -> Iterator[tuple[inbox.RequestKey, StoredRequest]]:
-    """Load requests in batches, so that the caller can stop early."""
-    while batch := list(islice(keys, MAX_COUNT + 1)):
-        records = inbox.load_records([key.ti_id for key in batch])
-        for key in batch:
-            if key.ti_id in resumed_requests:
-                yield key, resumed_requests[key.ti_id]
-            elif key.ti_id in records:
-                yield key, StoredRequest.from_record_ignoring_errors(records[key.ti_id])
+    """Load requests with their latest vote counted, in batches so that the caller can stop early."""
+    while batch := {key.ti_id: key for key in islice(keys, MAX_COUNT + 1)}:
+        for ti_id, record in inbox.load_records(list(batch)).items():
+            request = StoredRequest.from_record_ignoring_errors(record)
+            if request.is_pending:
+                yield batch[ti_id], request.copy_with_vote_counted()
 
 
 #: The cached timestamp and count for each user ID.
-_count_cache: LruCache[str, tuple[float, int]] = LruCache(MAX_CACHED_USERS)
+_count_cache: LruCache[str, tuple[float, Count]] = LruCache(MAX_CACHED_USERS)
 
 
-def count_answerable_requests(user: BaseUser, *, is_fresh: bool = False) -> int:
+def count_answerable_requests(user: BaseUser, *, is_fresh: bool = False) -> Count:
     """Return the number of requests that wait for *user*, cached for some seconds unless *is_fresh*."""
     user_id = str(user.get_id())
     now = time.monotonic()
@@ -189,6 +201,6 @@ def count_answerable_requests(user: BaseUser, *, is_fresh: bool = False) -> int:
         counted_at, count = cache_entry
         if now - counted_at <= CACHE_SECONDS:
             return count
-    count = list_requests(user, "mine", inbox.RequestFilters(), "oldest", limit=0, offset=0).total
+    count = list_keys(user, "mine", inbox.RequestFilters(), "oldest").count_requests()
     _count_cache.put(user_id, (now, count))
     return count

@@ -154,7 +154,7 @@ def render_inbox_page(user: BaseUser, query: InboxQuery) -> bytes:
         microseconds, ti_id = query.cursor.split("-")
         filters = replace(filters, after=(_EPOCH + int(microseconds) * _MICROSECOND, str(UUID(ti_id))))
     page = list_inbox_requests(user, "mine" if query.mine else "all", filters, "oldest", query.limit, 0)
-    if (page.is_capped or page.total > query.limit) and page.last_key:
+    if (page.list_length.is_capped or page.list_length.total > query.limit) and page.last_key:
         cursor = f"{(page.last_key.asked_at - _EPOCH) // _MICROSECOND}-{UUID(page.last_key.ti_id).hex}"
     viewer = ListViewer(user)
     listed_dags = {request.record.dag_id for request in page.requests}

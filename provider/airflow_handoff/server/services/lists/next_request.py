@@ -5,7 +5,8 @@ from __future__ import annotations
 import base64
 import hashlib
 import uuid
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator
+from itertools import islice
 from typing import TYPE_CHECKING
 
 from airflow_handoff._store.inbox import RequestKey, load_records
@@ -28,7 +29,7 @@ def abbreviate_id(ti_id: str) -> str:
     return base64.urlsafe_b64encode(digest).decode()[:SHORT_ID_CHARS]
 
 
-def find_first_free(user: BaseUser, keys: Sequence[RequestKey]) -> StoredRequest | None:
+def find_first_free(user: BaseUser, keys: Iterable[RequestKey]) -> StoredRequest | None:
     """Return the first request that colleagues have not taken. All of *keys* must await the user."""
     reviewer = Reviewer(user)
     for requests in _load_batches(keys):
@@ -39,16 +40,13 @@ def find_first_free(user: BaseUser, keys: Sequence[RequestKey]) -> StoredRequest
 
 
 def reserve_first_free(
-    user: BaseUser, keys: Sequence[RequestKey], *, is_personal: bool
+    user: BaseUser, keys: Iterable[RequestKey], *, is_personal: bool
 ) -> StoredRequest | None:
     """Reserve and return the first request that colleagues have not taken, or end the user's reservation.
 
     :param is_personal: Whether all of *keys* are known to await the user.
     """
     reviewer = Reviewer(user)
-    if not keys:
-        reviewer.end_reservation()
-        return None
     viewer = ListViewer(user)
 
     def build_candidate(request: StoredRequest) -> Candidate:
@@ -60,12 +58,14 @@ def reserve_first_free(
         candidates = [build_candidate(request) for request in requests]
         if chosen := reviewer.reserve_free_request(candidates):
             return chosen
+    reviewer.end_reservation()
     return None
 
 
-def _load_batches(keys: Sequence[RequestKey]) -> Iterator[list[StoredRequest]]:
+def _load_batches(keys: Iterable[RequestKey]) -> Iterator[list[StoredRequest]]:
     """Load requests in batches, without those that have closed since they were listed."""
-    for start in range(0, len(keys), _BATCH_SIZE):
-        records = load_records([key.ti_id for key in keys[start : start + _BATCH_SIZE]])
+    ti_ids = (key.ti_id for key in keys)
+    while batch := list(islice(ti_ids, _BATCH_SIZE)):
+        records = load_records(batch)
         requests = map(StoredRequest.from_record_ignoring_errors, records.values())
         yield [request for request in requests if request.is_pending]

@@ -72,15 +72,14 @@ class Reviewer:
         return None if index is None else candidates[index].request
 
     def reserve_free_request(self, candidates: Sequence[Candidate]) -> StoredRequest | None:
-        """Reserve and return the first request that colleagues have not taken.
-
-        If there is none, the user's reservation ends.
-        """
+        """Reserve and return the first request that colleagues have not taken, if there is one."""
         all_places = self._list_places(candidates)
 
         def move_reservation(reservations: Reservations) -> Reservations:
             index = self._find_free_index(reservations, all_places)
-            places = None if index is None else all_places[index]
+            if index is None:
+                return reservations
+            places = all_places[index]
             if places is None:
                 return self._remove_reservation(reservations)
             return self._add_reservation(reservations, places)

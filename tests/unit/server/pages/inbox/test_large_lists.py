@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import threading
 from typing import Any
 from unittest import mock
@@ -16,6 +17,9 @@ from tests.unit.server.conftest import Api
 from tests.unit.server.pages.inbox.listed_requests import _secret, ask, subjects  # noqa: F401
 
 from airflow_handoff._airflow import apiserver, permissions
+from airflow_handoff._store import inbox as store
+from airflow_handoff.hitl.policy import Rules
+from airflow_handoff.hitl.question import Vote
 from airflow_handoff.server.services.audit import history
 from airflow_handoff.server.services.lists import inbox
 
@@ -93,6 +97,43 @@ async def test_capped_count_does_not_limit_paging(
         shown = await api.call("GET", f"/handoff/{where}?dag={dag_id}&per_page=2&page={page}", cookie=True)
         assert f" of {total}<" in shown.text
         assert ('rel="next"' in shown.text) is (page < 3)
+
+
+@pytest.fixture
+def loaded(monkeypatch: Any) -> set[str]:
+    """The tasks whose whole requests the lists have loaded."""
+    task_ids, parse_record = set(), store.parse_request_record
+
+    def note_record(row: Any) -> Any:
+        task_ids.add(row.task_id)
+        return parse_record(row)
+
+    monkeypatch.setattr(store, "parse_request_record", note_record)
+    return task_ids
+
+
+async def test_a_list_counts_to_100_and_loads_no_more(api: Api, dag_id: str, loaded: set[str]) -> None:
+    """Neither the user's own approvals nor the requests after the count are loaded."""
+    vote = Vote(chosen_options=("Approve",), respondent="alice")
+    ask(dag_id, "approved", policy=Rules(required_approvals=2), votes=(vote,), age=2000)
+    for number in range(103):
+        ask(dag_id, f"task{number}", age=1000 - number)
+    for path, text in [("inbox", "of 100+<"), ("badge.svg", "100+ waiting"), ("next", "")]:
+        assert text in (await api.call("GET", f"/handoff/{path}", user="alice", cookie=True)).text
+    assert loaded == {f"task{number}" for number in range(101)}
+    assert await subjects(api, dag_id, user="alice", page=5) == ["task100", "task101", "task102"]
+
+
+async def test_a_poll_notices_that_the_count_is_capped(api: Api, dag_id: str, monkeypatch: Any) -> None:
+    """The page then needs a link to the next one."""
+    monkeypatch.setattr(inbox, "MAX_COUNT", 1)
+    ask(dag_id, "first", age=100)
+    path = "/handoff/inbox?per_page=1"
+    version = re.search('data-version="([^"]+)"', (await api.call("GET", path, cookie=True)).text)[1]
+    ask(dag_id, "second")
+    assert (
+        "of 1+<" in (await api.call("GET", path, cookie=True, headers={"Handoff-List-Version": version})).text
+    )
 
 
 async def test_only_dags_with_pending_requests_are_authorized(

@@ -32,7 +32,7 @@ from airflow_handoff._store import reservations as store
 from airflow_handoff._store import variables
 from airflow_handoff.hitl.policy import GroupRule, Rules, unique_users
 from airflow_handoff.server.pages.inbox import list_query
-from airflow_handoff.server.services.lists import next_request
+from airflow_handoff.server.services.lists import inbox, next_request
 from airflow_handoff.server.services.users import reservations
 
 pytestmark = pytest.mark.asyncio
@@ -178,6 +178,26 @@ async def test_the_list_continues_when_the_url_is_full(team, dag_id, monkeypatch
     assert [await team[0].click("Answer later") for _ in range(5)] == names[1:]
 
 
+async def test_requests_beyond_the_count_stay_reachable(team, api, dag_id, monkeypatch):
+    monkeypatch.setattr(inbox, "MAX_COUNT", 2)
+    monkeypatch.setattr(next_request, "_BATCH_SIZE", 1)
+    names = fill_queue(dag_id, 7)
+    assert [await tab.start() for tab in team] == names[:3]
+    admin = team[2]
+    assert "2+ requests left" in admin.page.text
+    assert [await admin.click("Answer later") for _ in range(5)] == [*names[3:], None]
+    assert "7 requests are left. You have already seen 5" in extract_text(admin.page)
+
+
+async def test_the_next_request_of_a_run_can_be_beyond_the_count(team, dag_id, monkeypatch):
+    monkeypatch.setattr(inbox, "MAX_COUNT", 2)
+    fill_queue(dag_id, 5)
+    alice = team[0]
+    await alice.start("r0")
+    assert [await alice.click("Answer later") for _ in range(3)] == ["r1", "r2", "r3"]
+    assert [await alice.approve(), await alice.approve()] == ["r4", "r0"]
+
+
 async def test_a_reservation_is_only_advice(team, api, dag_id, monkeypatch):
     monkeypatch.setattr(next_request, "_BATCH_SIZE", 1)
     names = fill_queue(dag_id, 2)
@@ -273,6 +293,12 @@ async def review_arriving_items(team, dag_id, clock, *, count, delay, seed, quer
 @pytest.mark.parametrize("count", [6, *mark_full(100)])
 async def test_a_team_that_starts_ten_minutes_late_lets_nothing_time_out(team, dag_id, clock, count, seed):
     assert await review_arriving_items(team, dag_id, clock, count=count, delay=10 * 60, seed=seed) == 0
+
+
+@pytest.mark.full
+async def test_the_newest_order_saves_most_requests_of_a_team_that_is_too_late(team, dag_id, clock):
+    arguments = {"count": 100, "delay": 15 * 60, "seed": 1, "query": "order=newest"}
+    assert await review_arriving_items(team, dag_id, clock, **arguments) < 40
 
 
 @pytest.mark.parametrize(
