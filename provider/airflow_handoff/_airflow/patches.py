@@ -249,7 +249,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "variables",
             ("_store.variables",),
             "Stores data in `handoff_*` Variables.",
-            "Persists delegations, link revocations and early callbacks without additional tables.",
+            "Persists delegations, link revocations, reservations and early callbacks without new tables.",
             requires=(
                 "airflow.models.variable:Variable.val",
                 "airflow.models.variable:Variable.get_variable_from_secrets(key)",
