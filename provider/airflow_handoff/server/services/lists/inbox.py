@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._airflow.permissions import filter_permitted_dags
 from airflow_handoff._store import inbox
+from airflow_handoff._store.cache import LruCache
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.server.cache import LruCache
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users.access import ListViewer, Viewer
 from airflow_handoff.server.services.users.identity import require_session, to_respondent
