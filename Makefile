@@ -206,8 +206,8 @@ evidence: $(DEV_ENV) ## Record the conformance results of the SDKs and update th
 	@HANDOFF_WRITE_EVIDENCE=1 $(BIN)/python $(PYTEST) tests/unit/conformance/test_sdks.py -k sdk_conforms
 	@$(BIN)/handoff capabilities matrix
 
-BENCHMARKS := bench-approval bench-hitl bench-language bench-sdks bench-capabilities bench-taskflow bench-runtime bench-telemetry \
-	bench-native-dags bench-python-bundle bench-inbox bench-tables bench-table-page bench-table-release bench-check bench-export bench-scale bench-middleware
+BENCHMARKS := bench-approval bench-hitl bench-language bench-stub-task bench-sdks bench-capabilities bench-taskflow \
+	bench-native-dags bench-inbox bench-table-page bench-table-release bench-check bench-export bench-scale bench-middleware
 $(BENCHMARKS): bench-%: $(VERSION_ENVS)
 	@$(BIN)/python benchmarks/$(subst -,_,$*).py
 

@@ -1,4 +1,4 @@
-"""Compare the CPU time of plain approvals, and of parsing their Dag file, with the standard operator."""
+"""Compare the CPU time of approvals, and of parsing their Dag files, with the standard operator."""
 
 from __future__ import annotations
 
@@ -12,17 +12,18 @@ import time
 from functools import partial
 from pathlib import Path
 
-import psutil
 import sqlalchemy
 
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from benchmarks import common  # noqa: E402
+from benchmarks import common, task_runs  # noqa: E402
 from dev.stack import NEWEST, Stack  # noqa: E402
 
 DAGS = ROOT / "benchmarks" / "approval_dags"
 PROVIDERS = ("standard", "handoff")
+#: The line that the deployment guide gives.
+CELERY_PRELOADING = {"AIRFLOW__CELERY__EXTRA_CELERY_CONFIG": '{"imports": ["airflow_handoff.preload"]}'}
 #: Like the Dag processor, this imports Airflow once, and parses each file in a fork.
 PARSER = """
 import gc, os, sys, time
@@ -40,9 +41,9 @@ for path in sys.argv[1:]:
 """
 
 
-def measure_parsing(rounds: int) -> dict[str, float]:
+def measure_parsing(dag_suffix: str, rounds: int) -> dict[str, float]:
     """Return the median CPU milliseconds of loading each Dag file."""
-    paths = [str(DAGS / f"{provider}_approval.py") for provider in PROVIDERS] * (rounds + 1)
+    paths = [str(DAGS / f"{provider}_{dag_suffix}.py") for provider in PROVIDERS] * (rounds + 1)
     with tempfile.TemporaryDirectory() as home:
         environment = os.environ | {"AIRFLOW_HOME": home, "AIRFLOW__CORE__LOAD_EXAMPLES": "False"}
         output = subprocess.check_output([sys.executable, "-c", PARSER, *paths], env=environment, text=True)
@@ -54,59 +55,47 @@ def measure_parsing(rounds: int) -> dict[str, float]:
     }
 
 
-def read_used_seconds(stack: Stack) -> dict[str, float]:
-    """Return the CPU time that the workers and the API server have used so far."""
-    workers = psutil.Process(stack.pids["scheduler"]).children(recursive=True)
-    server = common.list_process_trees(stack.pids["api-server"])
-    return {
-        "workers": common.read_cpu_seconds(workers, include_exited=True),
-        "api_server": common.read_cpu_seconds(server, include_exited=True),
-    }
-
-
 def run_approval(stack: Stack, database: sqlalchemy.Engine, dag_id: str) -> dict[str, float]:
     """Trigger, approve and finish one run, and return its CPU seconds."""
-    query = sqlalchemy.text("select task_id, state from task_instance where dag_id = :dag and run_id = :run")
-
-    def read_states(prefix: str) -> dict[str, str]:
-        with database.connect() as connection:  # Polling the API server would add to its time.
-            rows = connection.execute(query, {"dag": dag_id, "run": run_id}).all()
-        return {task_id: state for task_id, state in rows if task_id.startswith(prefix)}
-
-    before = read_used_seconds(stack)
+    stack.wait_dag(dag_id)
+    before = task_runs.read_used_seconds(stack)
     run_id = stack.trigger(dag_id)
+    read_states = partial(task_runs.read_states, database, dag_id, run_id)
     stack.until("the requests", lambda: set(read_states("review").values()) == {stack.suspended_state})
     time.sleep(1.5)  # No user answers before the scheduler has seen the task's process exit.
     for task_id in read_states("review"):
         stack.answer(dag_id, run_id, task_id, "Approve", user="alice").raise_for_status()
     stack.until("the payments", lambda: set(read_states("pay").values()) == {"success"})
     time.sleep(0.5)  # The task's process exits after it has reported its state.
-    return {name: seconds - before[name] for name, seconds in read_used_seconds(stack).items()}
+    return {name: seconds - before[name] for name, seconds in task_runs.read_used_seconds(stack).items()}
 
 
 def measure_runs(dag_suffix: str, rounds: int) -> dict[str, dict[str, float]]:
-    """Return the median CPU seconds of a run with each provider, on a real Airflow."""
-    samples: dict[str, list[dict[str, float]]] = {provider: [] for provider in PROVIDERS}
-    with Stack(NEWEST, DAGS, database="postgresql", env={"AIRFLOW__CORE__PARALLELISM": "2"}) as stack:
-        database = sqlalchemy.create_engine(stack.env["AIRFLOW__DATABASE__SQL_ALCHEMY_CONN"])
-        for provider in PROVIDERS:  # Warm up the API server and both workers.
-            run_approval(stack, database, f"{provider}_{dag_suffix}")
-        for provider in PROVIDERS * rounds:
-            seconds = run_approval(stack, database, f"{provider}_{dag_suffix}")
-            samples[provider].append(seconds | {"total": sum(seconds.values())})
-            print(f"{provider}: {seconds['workers']:.2f} + {seconds['api_server']:.2f} s", flush=True)
-    return {
-        provider: {name: round(statistics.median(run[name] for run in runs), 3) for name in runs[0]}
-        for provider, runs in samples.items()
-    }
+    """Return the median CPU seconds of a run with each provider, on LocalExecutor."""
+    dag_ids = {provider: f"{provider}_{dag_suffix}" for provider in PROVIDERS}
+    with task_runs.start_airflow(DAGS, {}) as (stack, database):
+        return task_runs.measure_in_turns(partial(run_approval, stack, database), dag_ids, rounds)
+
+
+def measure_celery_runs(settings: dict[str, str], rounds: int) -> dict[str, dict[str, float]]:
+    """Return the same for a plain approval on CeleryExecutor."""
+    dag_ids = {provider: f"{provider}_approval" for provider in PROVIDERS}
+    with task_runs.start_airflow(DAGS, settings, "CeleryExecutor") as (stack, database):
+        run_dag = partial(run_approval, stack, database)
+        # The worker has eight processes, and a round has six tasks.
+        return task_runs.measure_in_turns(run_dag, dag_ids, rounds, warm_ups=2)
 
 
 def main() -> None:
     """Run the benchmark and save its results."""
     parts = {
-        "parsing": measure_parsing,
+        "parsing": partial(measure_parsing, "approval"),
+        "parsing_result": partial(measure_parsing, "result"),
         "runs": partial(measure_runs, "approval"),
         "runs_of_eight": partial(measure_runs, "approvals"),
+        "runs_with_result": partial(measure_runs, "result"),
+        "celery": partial(measure_celery_runs, CELERY_PRELOADING),
+        "celery_without_preloading": partial(measure_celery_runs, {}),
     }
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--only", choices=parts, help="measure only this part")

@@ -122,18 +122,6 @@ def render_inbox_rows(results: Any) -> Iterator[str]:
     yield render_row(name, results["airflow"], "s", slowest, target=f"<= {results['bar_seconds']}")
 
 
-def render_tables_rows(results: Any) -> Iterator[str]:
-    """Yield the rows for requests with a table."""
-    for key, name, limit in (
-        ("page", "Page of a 2,000-row request", 3),
-        ("inbox", "Inbox with 100 of them", 1),
-    ):
-        peer = ("plain request", results[key]["plain"])
-        yield render_row(
-            f"{name}: CPU time", results["airflow"], "ms", results[key]["table"], peer, f"<= {limit}"
-        )
-
-
 def render_table_page_rows(results: Any) -> Iterator[str]:
     """Yield the rows for a filtered page of a table."""
     peer = ("plain request", results["filtered"]["plain"])
@@ -161,19 +149,6 @@ def render_table_release_rows(results: Any) -> Iterator[str]:
     name = f"Two approvals of {limit['size']} MB of rows, in the task"
     yield render_row(f"{name}: CPU time", "3.4", "s", limit["seconds"])
     yield render_row(f"{name}: memory", "3.4", "MB", limit["memory"])
-
-
-def render_python_bundle_rows(results: Any) -> Iterator[str]:
-    """Yield the rows for a Python bundle with several files."""
-    name = "Starting a Python bundle with 100 modules"
-    peer = ("One module", results["single"])
-    yield render_row(f"{name}: CPU time", "", "ms", results["modules"], peer, "<= 1.2")
-    yield render_row(
-        f"{name}, for the first time on a worker", "", "ms", results["modules_first_start"], peer
-    )
-    yield render_row(
-        f"{name}, against the starter", "", "ms", results["modules"], ("Starter", results["starter"])
-    )
 
 
 def render_check_rows(results: Any) -> Iterator[str]:
@@ -289,13 +264,6 @@ def get_latest_result(results: Any) -> tuple[str, Any]:
     return [(key, value) for key, value in results.items() if key[0].isdigit()][-1]
 
 
-def render_runtime_rows(results: Any) -> Iterator[str]:
-    """Yield the row for ``ExternalRuntimeOperator``."""
-    airflow, result = get_latest_result(results)
-    seconds, peer = result["started"]["hosted_s"], ("subprocess", result["started"]["bare_s"])
-    yield render_row("`@task.runtime` startup", airflow, "s", seconds, peer)
-
-
 def render_taskflow_rows(results: Any) -> Iterator[str]:
     """Yield the rows for the decorators and the test fixture."""
     airflow, result = get_latest_result(results["parsing"])
@@ -305,13 +273,6 @@ def render_taskflow_rows(results: Any) -> Iterator[str]:
     )
     airflow, result = get_latest_result(results["tests"])
     yield render_row("30 tests with the `human` fixture", airflow, "s", result["tests_s"], target="<= 60")
-
-
-def render_telemetry_rows(results: Any) -> Iterator[str]:
-    """Yield the row for disabled telemetry."""
-    airflow, result = get_latest_result(results)
-    total, peer = result["request_ms"] + result["server_us"] / 1000, ("no-ops", result["request_without_ms"])
-    yield render_row("Request with telemetry disabled", airflow, "ms", total, peer, f"<= {results['limit']}")
 
 
 def render_chaos_rows(results: Any) -> Iterator[str]:
@@ -346,19 +307,15 @@ def render_table() -> str:
         "answers": render_answers_rows,
         "hitl": render_hitl_rows,
         "inbox": render_inbox_rows,
-        "tables": render_tables_rows,
         "table_page": render_table_page_rows,
         "table_release": render_table_release_rows,
         "check": render_check_rows,
         "export": render_export_rows,
         "scale": render_scale_rows,
         "language": render_language_rows,
-        "runtime": render_runtime_rows,
         "sdks": render_sdks_rows,
-        "python_bundle": render_python_bundle_rows,
         "native_dags": render_native_dags_rows,
         "taskflow": render_taskflow_rows,
-        "telemetry": render_telemetry_rows,
         "chaos": render_chaos_rows,
     }
     for name, render_rows in sections.items():

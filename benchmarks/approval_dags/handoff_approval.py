@@ -11,6 +11,6 @@ def pay() -> str:
     return "paid"
 
 
-with DAG("handoff_approval"):
+with DAG("handoff_approval") as dag:
     review = ApprovalOperator(task_id="review", subject="Pay invoice 4711?", body="**1,250.00 EUR** to Acme")
     review >> pay()
