@@ -37,10 +37,6 @@ from airflow_handoff.hitl.tables.review import TableReview
 if TYPE_CHECKING:
     from airflow_handoff._request.runner import RequestRunner
 
-#: The XCom that lists the reviewer's corrections, with each field's value before and after.
-DIFF_KEY = "diff"
-#: The XCom that lists the rows that were excluded from a table.
-EXCLUDED_KEY = "excluded"
 #: Airflow and Handoff decide by these XComs which tasks run.
 _RESERVED_KEYS = (keys.XCom.OUTCOME, keys.XCom.SKIPPED, keys.XCom.ROUTING, keys.XCom.ITEMS)
 
@@ -323,14 +319,14 @@ class HeldResult:
         if self.fields or state.table:
             corrected_names = abbreviate_names(list(release.diff), limit=20)
             self.runner.log.info("The reviewer corrected %s.", corrected_names or "nothing")
-            self._push_output(DIFF_KEY, dict(release.diff), release.result)
+            self._push_output(keys.DIFF, dict(release.diff), release.result)
         if release.table is not None:
             corrections = authors.list_released_corrections(state, release.table.review, answer)
             author_by_key = {
                 correction.key: correction.by for correction in corrections if correction.action == "excluded"
             }
             excluded_rows = release.table.list_excluded_rows(author_by_key)
-            self._push_output(EXCLUDED_KEY, prepare_for_xcom(excluded_rows), release.result)
+            self._push_output(keys.EXCLUDED, prepare_for_xcom(excluded_rows), release.result)
         if state.votes and self._is_replaced_by_output(keys.XCom.VOTES, release.result):
             self._push_output(keys.XCom.VOTES, self.read_stored_result(keys.XCom.VOTES), release.result)
         return prepare_for_xcom(release.result)
