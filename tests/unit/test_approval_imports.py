@@ -1,8 +1,9 @@
-"""The modules that a Dag with a plain approval must not load. Every task process would pay for them."""
+"""The modules that a Dag with an approval must not load. Every task process would pay for them."""
 
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -33,6 +34,7 @@ NEVER_LOADED = (
     "hitl.values",
     "notifications",
     "operators.conversation",
+    "operators.function_requests",
     "operators.taskflow",
 )
 #: Only the approval itself needs these, unlike the Dag processor and the other tasks.
@@ -58,6 +60,15 @@ with mock_supervisor() as driver:
     assert driver.resume(review, driver.start(review), build_event("Approve")).state == "success"
 print(json.dumps([after_parsing, list(sys.modules)]))
 """
+PARSER = """
+import json, runpy, sys
+from airflow.serialization.serialized_objects import LazyDeserializedDAG
+
+dag = runpy.run_path(sys.argv[1])["support_reply"]()
+dag.resolve_template_files()
+LazyDeserializedDAG.from_dag(dag)
+print(json.dumps(list(sys.modules)))
+"""
 
 
 def select_loaded(names, modules):
@@ -76,3 +87,15 @@ def test_plain_approval_loads_only_what_it_uses():
     assert select_loaded(LOADED_TO_ASK, after_parsing) == ()
     assert select_loaded(LOADED_TO_ASK, after_approving) == LOADED_TO_ASK
     assert select_loaded(NEVER_LOADED, after_approving) == ()
+
+
+@pytest.mark.slow
+def test_parsing_the_first_example_of_the_readme_loads_at_most_80_modules(tmp_path):
+    """It has ``@task.approval`` with a quorum, corrections and revisions."""
+    example = re.search(r"```python\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)[1]
+    assert "@task.approval" in example
+    (tmp_path / "example.py").write_text(example)
+    output = subprocess.check_output([sys.executable, "-c", PARSER, tmp_path / "example.py"], text=True)
+    modules = [name for name in json.loads(output.splitlines()[-1]) if name.startswith("airflow_handoff")]
+    assert select_loaded(("_request.runner", "_results.held", "operators.function_requests"), modules) == ()
+    assert len(modules) <= 80, modules

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import multiprocessing
+import sys
+
 _CONTAINER_PER_TASK = ("KubernetesExecutor", "AwsEcsExecutor", "AwsBatchExecutor")
 
 
@@ -13,6 +16,13 @@ def uses_edge() -> bool:
 def starts_containers() -> bool:
     """Return whether a configured executor starts a container for each task process."""
     return any(name in _read_executor_setting() for name in _CONTAINER_PER_TASK)
+
+
+def is_scheduler_with_local_executor() -> bool:
+    """Return whether this process is a scheduler that starts LocalExecutor's workers."""
+    # Those workers and their tasks have the same arguments. If they are not forked, they load plugins again.
+    is_scheduler = sys.argv[1:2] == ["scheduler"] and multiprocessing.parent_process() is None
+    return is_scheduler and "LocalExecutor" in _read_executor_setting()
 
 
 def _read_executor_setting() -> str:

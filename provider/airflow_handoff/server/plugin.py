@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import importlib
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 from airflow.configuration import conf
 from airflow.plugins_manager import AirflowPlugin
 
+from airflow_handoff.compat.executors import is_scheduler_with_local_executor
 from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 
 if TYPE_CHECKING:
@@ -100,3 +102,8 @@ class HandoffPlugin(AirflowPlugin):
     fastapi_root_middlewares: list[Any] = [  # noqa: RUF012 - Airflow's way
         {"name": "handoff", "middleware": HandoffMiddleware, "args": [], "kwargs": {}}
     ]
+
+
+# The scheduler loads plugins before it forks its workers.
+if is_scheduler_with_local_executor():
+    importlib.import_module("airflow_handoff.preload")
