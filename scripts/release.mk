@@ -12,7 +12,7 @@ FULL_DEPLOYMENTS := full-deployments full-executors full-upgrades
 
 OLDER_PARTS := $(OLDER:%=older-%)
 
-COMMON_PARTS := full-executors full-upgrades managed browsers newcomer $(FULL_FAB) types lint
+COMMON_PARTS := full-executors full-upgrades managed s3 browsers newcomer $(FULL_FAB) types lint
 PARTS := full-model-$(NEWEST) newest-deployments full-unit-$(NEWEST) full-postgresql-$(NEWEST) $(OLDER_PARTS) \
 	other-databases celery full-inprocess-$(NEWEST) $(COMMON_PARTS)
 MATRIX_PARTS := $(FULL_MODEL) mysql full-deployments $(FULL_SYSTEM) $(FULL_UNIT) $(FULL_INPROCESS) $(COMMON_PARTS)
@@ -50,7 +50,7 @@ celery: $(DEV_ENV) ## Run the journeys with CeleryExecutor
 # These tests choose their own database and executor.
 EXECUTOR_TESTS := $(wildcard tests/system/test_kubernetes*.py) tests/system/test_edge.py
 UPGRADE_TESTS := $(wildcard tests/system/test_upgrade_*.py)
-SEPARATE_TESTS := $(EXECUTOR_TESTS) $(UPGRADE_TESTS) tests/system/test_managed.py
+SEPARATE_TESTS := $(EXECUTOR_TESTS) $(UPGRADE_TESTS) tests/system/test_managed.py tests/system/test_s3.py
 
 newest-deployments: $(ALL_ENVS) executors install-mysql
 	@$(BIN)/python $(PYTEST) -m "not shared and not older" $(SEPARATE_TESTS:%=--ignore=%) tests/system
@@ -69,6 +69,9 @@ browsers: $(FAB_ENV) ## Run the generated test of the pages in Chromium, WebKit 
 managed: $(DEV_ENV) .venv-3.3.1-fab/ready ## Test a configuration like Amazon MWAA's, behind nginx
 	@.venv-3.3.1-fab/bin/python $(PYTEST) tests/model/test_refusals.py
 	@$(BIN)/python $(PYTEST) tests/system/test_managed.py
+
+s3: $(DEV_ENV) .venv-$(OLDEST)-s3/ready .venv-$(NEWEST)-s3/ready ## Test attachments in S3, with the Amazon provider
+	@HANDOFF_VERSIONS=$(OLDEST),$(NEWEST) $(BIN)/python $(PYTEST) tests/system/test_s3.py
 
 newcomer: ## Run make demo and make test in an archive, as an ordinary user, on the newest Pythons
 	@"$(PYTHON)" scripts/newcomer.py $(ARGS)
@@ -137,4 +140,4 @@ mysql: $(FAB_ENV) install-mysql ## Run the model-based tests on MySQL
 	@HANDOFF_DATABASE=mysql $(FAB_BIN)/python $(PYTEST) tests/model --ignore tests/model/browser
 
 .PHONY: test-full test-matrix $(RECORDED_PARTS) test-summary full-unit $(FULL_UNIT) $(FULL_INPROCESS) $(FULL_FAB) full-model $(FULL_MODEL) full-system \
-	full-postgresql $(FULL_SYSTEM) $(FULL_DEPLOYMENTS) mysql managed browsers newcomer
+	full-postgresql $(FULL_SYSTEM) $(FULL_DEPLOYMENTS) mysql managed s3 browsers newcomer
