@@ -368,6 +368,27 @@ def test_retries(stage: Any, left: bool, state: str) -> None:
     assert "(None, None)" in result.lines()
 
 
+@pytest.mark.parametrize(
+    "script",
+    [
+        "os.kill(os.getpid(), 9)",
+        'ask("RetryTask", end_date=NOW, state="up_for_retry")',
+        'ask("SucceedTask", end_date=NOW, state="success")',
+    ],
+    ids=["killed", "retry", "success"],
+)
+def test_an_outage_never_turns_a_retry_into_a_failure(stage: Any, script: str) -> None:
+    """The server is back for any other report. Without one, the scheduler starts the retry."""
+    stage.api.should_retry = True
+
+    def refuse_unless_failed(method: str, path: str) -> None:
+        if path.endswith("/state") and stage.api.states[-1] != "failed":
+            raise ConnectionRefusedError
+
+    stage.api.on_call = refuse_unless_failed
+    assert set(stage.script(script).api.states) - {"success"} == {"up_for_retry"}
+
+
 def test_null_lists(stage: Any) -> None:
     """SucceedTask without lists reaches the API server with empty ones."""
     result = stage.script('print(ask("SucceedTask", end_date=NOW, state="success"))')

@@ -369,8 +369,9 @@ class TaskSupervisor(ActivitySubprocess):
             # Mask the reason, because it can include the program's output.
             reason = mask_retry_reason(failure)[:MAX_REASON_CHARS]
             message = RetryTask(end_date=datetime.now(tz=timezone.utc), retry_reason=reason)
-            if self._try_state_update(lambda: self._send_terminal_state_msg(message)):
-                return "up_for_retry"
+            # If this fails, the scheduler starts the retry. Reporting "failed" instead would be final.
+            self._try_state_update(lambda: self._send_terminal_state_msg(message))
+            return "up_for_retry"
         self._try_state_update(lambda: self._send_final_state("failed"))
         return "failed"
 
@@ -382,7 +383,7 @@ class TaskSupervisor(ActivitySubprocess):
             rendered_map_index=self._rendered_map_index,
         )
 
-    def _try_state_update(self, update_state: Callable[[], None]) -> bool:
+    def _try_state_update(self, update_state: Callable[[], None]) -> None:
         try:
             update_state()
         except Exception as error:
@@ -390,8 +391,6 @@ class TaskSupervisor(ActivitySubprocess):
             self._log.warning(
                 "Failed to update the task state", ti_id=str(self.id), reason=_describe_error(error)
             )
-            return False
-        return True
 
 
 _propagator = TraceContextTextMapPropagator()
