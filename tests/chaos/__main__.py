@@ -65,14 +65,17 @@ def exercise(cluster, options):
         while not done.is_set():
             number, scenario = next(work)
             name = repr(scenario) if scenario else "programs", f"seed-{options.seed}-{number}"
+            users = None
             try:
                 users = Users(cluster, *name)
                 finished.append(
                     (name[0], users.check_request(scenario) if scenario else users.check_programs())
                 )
             except Exception as error:
-                violations.append(f"{'/'.join(name)}: {error!r}")
-                print(violations[-1], file=sys.stderr)
+                tasks = users.describe_tasks() if users else "the run has not started"
+                violation = f"{'/'.join(name)}: {error!r} ({tasks})"
+                violations.append(violation)
+                print(violation, file=sys.stderr)
 
     threads = [threading.Thread(target=use, daemon=True) for _ in range(CONCURRENT_RUNS)]
     for thread in threads:

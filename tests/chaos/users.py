@@ -49,6 +49,14 @@ class Users:
         """Read a resource."""
         return self.call("admin", "GET", path).json()
 
+    def describe_tasks(self):
+        """Name each task of the run with its state and try, for the report of a violation."""
+        try:
+            instances = self.get(f"{self.path}/taskInstances")["task_instances"]
+        except (AssertionError, KeyError) as error:
+            return f"its tasks cannot be read: {error!r}"
+        return ", ".join(f"{ti['task_id']} is {ti['state']} in try {ti['try_number']}" for ti in instances)
+
     def wait_for(self, task_id, *states):
         """Wait until a task is in one of *states* or has finished, and return its state."""
         for _ in self.attempts(f"{task_id} to be {states or 'finished'}"):
@@ -63,15 +71,18 @@ class Users:
     def check_programs(self):
         """Both kinds of non-Python task finish with their result."""
         for task_id in ("stub", "runtime"):
-            assert self.wait_for(task_id) == "success"
-            assert self.result(task_id) == 42
+            state = self.wait_for(task_id)
+            assert state == "success", f"{task_id} is {state}"
+            result = self.result(task_id)
+            assert result == 42, f"{task_id} is {state} with the result {result!r}"
         return 0
 
     def check_request(self, scenario):
         """Answer until the oracle says that the request is decided, and return the number of answers."""
         oracle, accepted = Oracle(scenario), 0
         while oracle.outcome is None:
-            assert self.wait_for("ask", "awaiting_input") == "awaiting_input", "finished without its answers"
+            state = self.wait_for("ask", "awaiting_input")
+            assert state == "awaiting_input", f"ask is {state} without its answers"
             user, quantity = self.choices.choice(USERS), self.choices.choice([oracle.quantity] * 3 + [4])
             approves = scenario.no is None or self.choices.random() < 0.8
             response = self._answer(scenario, user, scenario.yes if approves else scenario.no, quantity)
@@ -85,7 +96,8 @@ class Users:
             if stored:
                 oracle.accept(user, approves, quantity)
                 accepted += 1
-        assert self.wait_for("ask", "awaiting_input") != "awaiting_input", "an accepted answer was lost"
+        state = self.wait_for("ask", "awaiting_input")
+        assert state != "awaiting_input", f"ask is {state}, so an accepted answer was lost"
         state = self.wait_for("pay")
         assert (state == "success") == (oracle.outcome == "approved"), (
             f"pay is {state} although {oracle.outcome}"
