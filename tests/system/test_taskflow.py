@@ -42,3 +42,12 @@ def test_two_questions_in_one_function(run: Any) -> None:
     assert run.answer("talk", "OK", {"n": 7}).status_code == 200
     assert run.wait_run() == "success"
     assert run.xcom("talk") == ["b", 7, "admin"]
+
+
+@pytest.mark.compat
+@pytest.mark.run("taskflow_keys")
+def test_a_corrected_key_reaches_a_command(run):
+    """The function has no dictionary annotation."""
+    assert run.answer("review", "Approve", {"path": "2027/b.csv"}).status_code == 200
+    assert run.wait_run() == "success"
+    assert run.xcom("load") == "/data/2027/b.csv 12.50 2027-01-15 None"

@@ -1,4 +1,4 @@
-"""Push the keys of a task's result that downstream tasks take as arguments, as in ``review()["path"]``.
+"""Push the keys of a task's result that downstream tasks read, as in ``review()["path"]``.
 
 Airflow pushes keys only with ``multiple_outputs``, which it infers only from a dictionary annotation.
 """
@@ -61,21 +61,25 @@ def _encode_field(value: Any) -> Any:
     return to_jsonable(value)
 
 
-def warn_about_taken_keys(ti: Any, names: Collection[str]) -> None:
-    """Log each of these keys of a result whose name an XCom of the request already has."""
-    for name in sorted(names):
-        if comms.pull_from_database(ti, name) is not None:
+def push_missing_values(
+    ti: Any, records: Mapping[str, Any], result_values: Mapping[str, Any], argument_keys: Collection[str]
+) -> None:
+    """Push each value, unless the task already has an XCom with its key.
+
+    :param argument_keys: The keys that tasks take as arguments, for which ``None`` would mean "missing".
+    """
+    null_keys = []
+    for key, value in sorted({**records, **result_values}.items()):
+        stored_value = comms.pull_from_database(ti, key)
+        if stored_value is None:
+            ti.xcom_push(key=key, value=value)
+            if value is None and key in argument_keys:
+                null_keys.append(key)
+        elif key in result_values and stored_value != comms.serialize_xcom(value):
             log.warning(
-                "Downstream tasks get Handoff's XCom %r instead of the result's key of that name. Rename the "
-                "key, or pass the whole result.",
-                name,
+                "Downstream tasks get the existing XCom %r instead of the result's key of that name, and so "
+                "without its corrections. Rename the key, or pass the whole result.",
+                key,
             )
-
-
-def push_missing_values(ti: Any, values: Mapping[str, Any]) -> None:
-    """Push each value, unless the task already has an XCom with its key."""
-    missing = {key: value for key, value in values.items() if comms.pull_from_database(ti, key) is None}
-    for key, value in missing.items():
-        ti.xcom_push(key=key, value=value)
-    if null_keys := sorted(key for key, value in missing.items() if value is None):
+    if null_keys:
         ti.xcom_push(key=XCom.NULL_KEYS, value=null_keys)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from airflow_handoff._request import dagchecks
+from airflow_handoff._request import dagchecks, template_keys
 from airflow_handoff.compat import comms
 
 if TYPE_CHECKING:
@@ -24,20 +24,20 @@ def is_turned_off(operator_args: Mapping[str, Any]) -> bool:
 
 
 def push_read_keys(task: Any, context: Context, result: Any, records: Mapping[str, Any]) -> None:
-    """Push the missing XComs that downstream tasks take as arguments.
+    """Push the missing XComs that downstream tasks take as arguments, or pull in their templates.
 
     :param records: The values for keys that the result lacks, such as ``votes``.
     """
-    names = dagchecks.find_read_keys(task)
+    argument_keys = dagchecks.find_read_keys(task)
+    names = argument_keys | template_keys.find_pulled_keys(task)
     if not (names and task.do_xcom_push and comms.is_task_running(context)):
         return
     from airflow_handoff._results import outputs
 
     values = {name: value for name, value in records.items() if name in names}
+    result_values = {}
     if task.multiple_outputs and isinstance(result, Mapping):  # Airflow pushes its keys.
         values = {name: value for name, value in values.items() if name not in result}
     elif not task._withholds_keys:
         result_values = outputs.select_result_values(result, names)
-        outputs.warn_about_taken_keys(context["ti"], result_values.keys() & records.keys())
-        values |= result_values
-    outputs.push_missing_values(context["ti"], values)
+    outputs.push_missing_values(context["ti"], values, result_values, argument_keys)

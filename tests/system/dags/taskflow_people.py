@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from datetime import date
+from decimal import Decimal
+
+from airflow.providers.standard.operators.bash import BashOperator
 from airflow.sdk import dag, task
 from pydantic import BaseModel, Field
 
@@ -71,3 +75,18 @@ def taskflow_talk():
 taskflow_claim()
 taskflow_refunds()
 taskflow_talk()
+
+
+@dag(schedule=None)
+def taskflow_keys():
+    @task.approval(edit=["path"])
+    def review():
+        return {"path": "a.csv", "total": Decimal("12.50"), "due": date(2027, 1, 15), "note": None}
+
+    result = review()
+    due = "{{ ti.xcom_pull(key='due', task_ids='review') }}"
+    command = f"echo /data/{result['path']} {result['total']} {due} {result['note']}"
+    result >> BashOperator(task_id="load", bash_command=command)
+
+
+taskflow_keys()

@@ -7,10 +7,12 @@ from datetime import date, time
 from decimal import Decimal
 
 import pytest
+from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import DAG, task
 from dev.harness import SUSPENDED
 from pydantic import BaseModel, Field, SecretStr
 
+from airflow_handoff._request.template_keys import find_pulled_keys
 from airflow_handoff.decorators import Question, ask
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLOperator
 
@@ -170,3 +172,98 @@ def test_a_key_replaces_no_other_xcom(driver, caplog):
     diff, votes, *reserved = read_keys(driver, request, " ".join(result))
     assert (diff, len(votes), reserved) == ({}, 1, [MISSING, MISSING])
     assert "XCom 'diff' instead of the result's key" in caplog.text
+
+
+def test_a_key_that_the_function_pushed_stays_with_a_warning(driver, caplog):
+    """Only the corrected key differs from the result."""
+
+    def compute(ti=None):
+        ti.xcom_push("path", "a.csv")
+        ti.xcom_push("rows", 7)
+        return {"path": "a.csv", "rows": 7}
+
+    request = task.approval(edit=["path"])(compute)
+    assert read_keys(driver, request, "path rows", path="b.csv") == ["a.csv", 7]
+    assert "XCom 'path' instead of the result's key" in caplog.text
+    assert "XCom 'rows'" not in caplog.text
+
+
+def render_keys(driver, add_request, names, option="Approve", **values):
+    """Answer a request, and return what an f-string with its keys becomes two tasks later."""
+    received = []
+    with DAG("d"):
+        request = add_request()
+        text = " ".join(f"{request[name]}" for name in names.split())
+        reader = task(task_id="use")(lambda value: received.append(value))(text)
+        request >> EmptyOperator(task_id="between") >> reader
+    driver.answer(request.operator, option, **values)
+    assert driver.start(reader.operator).error is None
+    return received[0]
+
+
+@pytest.mark.compat
+def test_the_corrected_value_of_a_key_arrives_in_an_f_string(driver):
+    """Keys that no task names are not pushed, and a null is listed only for arguments."""
+    request = review({"path": "a.csv", "note": None, "rows": 7}, edit=["path"])
+    assert render_keys(driver, request, "path note paht", path="b.csv") == "b.csv None None"
+    assert driver.supervisor.xcom("compute", "rows") is None
+    assert driver.supervisor.xcom("compute", "handoff_null_keys") is None
+
+
+@pytest.mark.parametrize(
+    ("add_request", "names", "option"),
+    [
+        (review({"path": "a.csv"}), "path", "Reject"),
+        (review({"path": "a.csv"}, multiple_outputs=False), "path", "Approve"),
+        (review({"path": "a.csv"}, do_xcom_push=False), "path", "Approve"),
+        (review(Order(), Order | Question), "margin pin", "Approve"),
+    ],
+    ids=["rejected", "multiple_outputs", "do_xcom_push", "excluded and secret"],
+)
+def test_an_f_string_gets_no_withheld_key(driver, add_request, names, option):
+    """As for an argument."""
+    assert set(render_keys(driver, add_request, names, option).split()) == {"None"}
+
+
+@pytest.mark.parametrize(
+    ("arguments", "expected"),
+    [
+        ("task_ids='ask', key='path'", {"path"}),
+        ('key = "path",\n task_ids = "ask"', {"path"}),
+        ("'ask', key='path', default=', key=\"other\")'", {"path"}),
+        ("'ask', None, 'path'", {"path"}),
+        ("['other', 'ask'], dag.dag_id, 'a (b)'", {"a (b)"}),
+        ("map_indexes=range(3), key='path', task_ids=('other', 'ask')", {"path"}),
+        ("task_ids=prefix ~ 'ask', key='path'", {"path"}),
+        ("task_ids='asked', key='path'", set()),
+        ("['other', 'path', 'third']", set()),
+        ("task_ids='ask', key='path' ~ suffix", set()),
+        ("task_ids='ask', key='return_value'", set()),
+        ("task_ids='ask'", set()),
+    ],
+)
+def test_a_template_names_a_key_with_its_arguments_in_any_order(arguments, expected):
+    """Only the key must be a literal."""
+    with DAG("d"):
+        request = ApprovalOperator(task_id="ask", subject="Pay?")
+        request >> ApprovalOperator(task_id="next", subject=f"{{{{ ti.xcom_pull({arguments}) }}}}")
+    assert find_pulled_keys(request) == expected
+
+
+def test_keys_are_found_in_every_value_that_is_rendered():
+    """Tasks that are not downstream cannot rely on the request."""
+
+    class Query:
+        template_fields = ("sql",)
+
+        def __init__(self, sql):
+            self.sql = sql
+
+    use = task(lambda value, other=None: None)
+    with DAG("d"):
+        request = ApprovalOperator(task_id="ask", subject="Pay?").output
+        request >> use.override(task_id="nested")({"queries": [Query(f"{request['object']}")]})
+        request >> use.override(task_id="mapped").partial(other=f"{request['partial']}").expand(value=[1])
+        request >> ApprovalOperator(task_id="form", subject="Go?", params={"path": f"{request['field']}"})
+        use.override(task_id="beside")(f"{request['unconnected']}")
+    assert find_pulled_keys(request.operator) == {"object", "partial", "field"}
