@@ -42,6 +42,32 @@ class ImportFailure(NamedTuple):
     frame_files: tuple[Path, ...] = ()
 
 
+class KeyChain(NamedTuple):
+    """Two keys in a row on the output of a task, as in ``review()["deposit"]["total"]``."""
+
+    task: Any
+    first: str
+    second: str
+
+
+@contextlib.contextmanager
+def record_key_chains() -> Iterator[list[KeyChain]]:
+    """Note each of them while Dags are built. Afterwards, Airflow's reference has only the last key."""
+    from airflow.sdk.definitions.xcom_arg import PlainXComArg
+
+    chains = []
+    get_item = PlainXComArg.__getitem__
+
+    def record_and_get_item(reference: PlainXComArg, key: str) -> Any:
+        item = get_item(reference, key)
+        if reference.key != "return_value":
+            chains.append(KeyChain(reference.operator, reference.key, key))
+        return item
+
+    with mock.patch.object(PlainXComArg, "__getitem__", record_and_get_item):
+        yield chains
+
+
 def remember_dags_folders() -> None:
     """Note the Dags folder and the local Dag bundles of the configuration, which a test later replaces."""
     from airflow.configuration import conf

@@ -382,8 +382,8 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         Patch(
             "test-runner",
             ("_airflow.dagfiles", "_airflow.dagtest", "_airflow.inprocess", "testing.programs"),
-            "Patches the `dag.test()` loop, the in-process API server, settings, the check of executors and "
-            "stub execution.",
+            "Patches the `dag.test()` loop, the in-process API server, settings, the check of executors, "
+            "the keys of an `XComArg` and stub execution.",
             "Implements the `human` fixture, `handoff test` and `handoff check`.",
             requires=("airflow.sdk.definitions.dag:_run_task", "airflow.models.dagrun:DagRun.update_state"),
             reach="internal",

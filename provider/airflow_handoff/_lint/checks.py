@@ -83,6 +83,13 @@ CHECKS = (
         pulls.find_templates_before_answers,
     ),
     Check(
+        "nested-key",
+        'Pass only the first key, as in `pay(review()["deposit"])` or `pay(entry.output["params_input"])`, '
+        "and read the second in that task. For a form, you can also use `@task.hitl_entry(form=Model)` and "
+        '`entry()["amount"]`.',
+        check_dag=pulls.find_key_chains,
+    ),
+    Check(
         "uncalled-approval",
         "Pass its result, as in `pay(review())`.",
         check_dag=wiring.find_uncalled_requests,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from airflow_handoff._lint import prediction, tasks
@@ -10,12 +11,15 @@ from airflow_handoff._lint.structure import build_graph
 if TYPE_CHECKING:
     from airflow.sdk import DAG
 
+    from airflow_handoff._airflow.dagfiles import KeyChain
+
 
 class CheckedDag:
     """A Dag with its requests, and what each of their answers does."""
 
-    def __init__(self, dag: DAG) -> None:
+    def __init__(self, dag: DAG, key_chains: Sequence[KeyChain] = ()) -> None:
         self.tasks = dag.tasks
+        self.key_chains = [chain for chain in key_chains if chain.task.get_dag() is dag]
         self.requests = list(filter(None, map(tasks.read_request, self.tasks)))
         #: Each task with each value that it takes.
         self.inputs = [(task, value) for task in self.tasks for value in tasks.list_inputs(task)]

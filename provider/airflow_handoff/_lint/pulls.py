@@ -1,4 +1,4 @@
-"""Checks of the templates that pull an XCom, for which Airflow adds no edge."""
+"""Checks of how tasks read the XComs of a request: by templates, which create no edge, and by keys."""
 
 from __future__ import annotations
 
@@ -40,6 +40,17 @@ def list_unconnected_pullers(dag: CheckedDag) -> list[tuple[Operator, str]]:
         for source_id in _list_unconnected_sources(task, [value])
         if source_id in request_ids
     ]
+
+
+def find_key_chains(dag: CheckedDag) -> Problems:
+    """Two keys follow each other, as in ``review()["a"]["b"]``. Only ``handoff check`` finds this."""
+    for task, first, second in dag.key_chains:
+        if tasks.is_request(task):
+            yield (
+                task,
+                f'Airflow reads ["{first}"]["{second}"] of {task.task_id} as ["{second}"], because it keeps '
+                "only the last key.",
+            )
 
 
 def _list_templates(request: RequestTask) -> list[object]:

@@ -61,10 +61,12 @@ class Report:
     errors: list[FileError] = field(default_factory=list)
     warnings: list[FileError] = field(default_factory=list)
 
-    def add_dag(self, dag: DAG, ignored: Collection[str] = ()) -> None:
+    def add_dag(
+        self, dag: DAG, ignored: Collection[str] = (), key_chains: Sequence[dagfiles.KeyChain] = ()
+    ) -> None:
         """Check a Dag, and omit the findings that *ignored* has as ``NAME`` or ``NAME:DAG.TASK``."""
         file = _shorten_path(dag.fileloc)
-        checked = CheckedDag(dag)
+        checked = CheckedDag(dag, key_chains)
         self.dag_ids.append(dag.dag_id)
         findings = check_dag(checked)
         for finding in findings:
@@ -131,7 +133,8 @@ def check_paths(
             raise HandoffError(
                 f"There is no finding {name!r}{format_suggestion(name, names, list_choices=True)}"
             )
-    dags, failures = dagfiles.import_dags(paths)
+    with dagfiles.record_key_chains() as key_chains:
+        dags, failures = dagfiles.import_dags(paths)
     # Only its program can parse a native Dag.
     failures = [failure for failure in failures if failure.file.suffix in (".py", ".zip")]
     if not dags and not failures:
@@ -142,7 +145,7 @@ def check_paths(
         (report.warnings if is_allowed else report.errors).append(_describe_failure(failure))
     for dag in dags:
         try:
-            report.add_dag(dag, ignored)
+            report.add_dag(dag, ignored, key_chains)
         except Exception as error:
             log.exception("Cannot check Dag %s.", dag.dag_id)
             message = f"Cannot check Dag {dag.dag_id}: {type(error).__name__}: {error}"

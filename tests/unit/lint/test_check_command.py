@@ -14,6 +14,7 @@ import pytest
 from airflow.providers import standard
 from airflow.providers.standard.operators import hitl as standard_hitl
 from airflow.sdk import Param, TaskGroup, task
+from airflow.sdk.definitions.xcom_arg import PlainXComArg
 from click.testing import CliRunner
 from tests.unit.code_blocks import ROOT
 from tests.unit.guards.dags import ONE, ask, ask_each, each, parsed, review_each, step
@@ -254,3 +255,34 @@ def test_a_missing_decorator_is_a_warning_unless_it_is_a_typo(check, decorator, 
     Path("dags/other.py").write_text(f"from airflow.sdk import DAG, task\ntask.{decorator}")
     result = check("dags", "--quiet", "--allow-missing-modules")
     assert (result.exit_code, "warning: not checked" in result.output) == (exit_code, exit_code == 0)
+
+
+KEYS_DAG = """
+from airflow.sdk import DAG, task
+from airflow_handoff.operators.hitl import HITLEntryOperator
+
+with DAG("keys"):
+    review = task.approval(task_id="review")(lambda: {{"total": 900, "deposit": {{"total": 40}}}})
+    entry = HITLEntryOperator(task_id="entry", subject="Amount?", params={{"amount": 1}})
+    load = task(task_id="load")(lambda: None)
+    task(task_id="pay")(lambda *values: None)({arguments})
+"""
+
+
+@pytest.mark.compat
+@pytest.mark.parametrize(
+    ("arguments", "expected"),
+    [
+        ('review()["deposit"]["total"], entry.output', ["review"]),
+        ('entry.output["params_input"]["amount"]', ["entry"]),
+        ("entry.output, f\"{review.expand_kwargs([{}])['deposit']['total']}\"", ["review"]),
+        ('review()["deposit"], entry.output["params_input"], load()["a"]["b"]', []),
+    ],
+)
+def test_two_keys_in_a_row_on_a_request_are_reported(check, arguments, expected):
+    get_item = PlainXComArg.__getitem__
+    Path("keys.py").write_text(KEYS_DAG.format(arguments=arguments))
+    report = json.loads(check("keys.py", "--json").stdout)
+    assert not report["errors"]
+    assert [found["task_id"] for found in report["findings"] if found["name"] == "nested-key"] == expected
+    assert PlainXComArg.__getitem__ is get_item

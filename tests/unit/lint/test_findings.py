@@ -10,6 +10,7 @@ from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import DAG, Asset, BaseOperator, Param, TaskGroup, get_current_context, task
 from tests.unit.guards.dags import ONE, ask, ask_each, each, parsed, step
 
+from airflow_handoff._airflow.dagfiles import record_key_chains
 from airflow_handoff._lint.checks import CHECKS, check_dag
 from airflow_handoff._lint.dag import CheckedDag
 from airflow_handoff.findings import ignore_findings
@@ -163,6 +164,7 @@ def add_item_chain(rule):
 MISTAKES = [
     ("missing-output", lambda fixed: pay(ask().output if fixed else ask())),
     ("missing-output", lambda fixed: pay({"answer": ask_standard().output if fixed else ask_standard()})),
+    ("nested-key", lambda fixed: pay(build_review()()["deposit"] if fixed else build_review()()["a"]["b"])),
     ("uncalled-approval", lambda fixed: pay(build_review()() if fixed else build_review())),
     ("protects-nothing", lambda fixed: ask() >> pay() if fixed else [ask(), pay()]),
     ("uncorrected-input", lambda fixed: add_correction(passes_result=fixed)),
@@ -385,7 +387,9 @@ HONEST = {
 
 
 def list_names(build):
-    return [finding.name for finding in check_dag(CheckedDag(parsed(build)[0]))]
+    with record_key_chains() as key_chains:
+        dag = parsed(build)[0]
+    return [finding.name for finding in check_dag(CheckedDag(dag, key_chains))]
 
 
 @pytest.mark.compat
