@@ -12,7 +12,7 @@ from typing import Any
 
 from pydantic import BaseModel
 
-from airflow_handoff._results import encoding, keys, modelform
+from airflow_handoff._results import encoding, form_secrets, keys, modelform
 from airflow_handoff._results.alias_paths import nest_alias_paths
 from airflow_handoff.compat import comms
 
@@ -24,7 +24,9 @@ class FilledForm:
     """
 
     def __init__(self, model_class: type[BaseModel], values: Mapping[str, Any]) -> None:
-        self._values = nest_alias_paths(model_class, _drop_untouched_secrets(model_class, values))
+        self._values = nest_alias_paths(
+            model_class, form_secrets.drop_untouched_defaults(model_class, values)
+        )
         # A validator can change its input in place.
         self.model: BaseModel = modelform.validate_as(model_class, copy.deepcopy(self._values))
 
@@ -66,16 +68,6 @@ def prepare_returned_forms(value: Any, forms: Sequence[FilledForm]) -> Any:
         if value is form.model:
             return form.prepare_for_xcom(may_be_modified=True)
     return value
-
-
-def _drop_untouched_secrets(model_class: type[BaseModel], values: Mapping[str, Any]) -> dict[str, Any]:
-    """Use the default of a ``SecretStr``, because the form has only its asterisks."""
-    remaining = dict(values)
-    for name, field in model_class.model_fields.items():
-        key = keys.get_input_key(model_class, name)
-        if hasattr(field.default, "get_secret_value") and remaining.get(key) == str(field.default):
-            del remaining[key]
-    return remaining
 
 
 def _arrives_as(candidate: object, model: BaseModel) -> bool:

@@ -1,12 +1,14 @@
-"""Keep the secrets of a model instance that prefills the form of ``ask()``, without showing them.
+"""Keep the secrets that prefill a form, without showing them.
 
-Only ``ask()`` can do so, because its function builds the instance again after the answer.
+They come from the defaults of its model, or from an instance. Only ``ask()`` can keep those of an instance,
+because its function builds that again after the answer.
 """
 
 from __future__ import annotations
 
+import contextlib
 import json
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from airflow.sdk import Param
@@ -20,6 +22,8 @@ from airflow_handoff.hitl.masking import mask_passwords
 
 #: What Pydantic writes instead of a secret.
 _ASTERISKS = "**********"
+#: Stands for a secret of an instance that would otherwise pass for that of the default.
+_OTHER_ASTERISKS = "***********"
 _KEEP_HINT = "Leave empty to keep the current value."
 
 
@@ -42,32 +46,83 @@ def _make_optional(param: Param) -> Param:
     return Param(None, description=description, **schema)
 
 
-def restore_secrets(initial: Any, entered: Any) -> Any:
+def drop_untouched_defaults(model_class: type[BaseModel], values: Mapping[str, Any]) -> dict[str, Any]:
+    """Omit the values that equal a default with secrets, because the form has only their asterisks."""
+    remaining = dict(values)
+    for key, default in _find_defaults_with_secrets(model_class).items():
+        if key in values and _looks_like(values[key], default):
+            del remaining[key]
+    return remaining
+
+
+def restore_default_secrets(model_class: type[BaseModel], values: Mapping[str, Any]) -> dict[str, Any]:
+    """Return form values with the secrets of each default in which the user has changed something else."""
+    restored = drop_untouched_defaults(model_class, values)
+    for key, default in _find_defaults_with_secrets(model_class).items():
+        if key in restored:
+            with contextlib.suppress(ValueError):  # The asterisks of a changed list item stay.
+                restored[key] = restore_secrets(default, restored[key], unchanged=(_ASTERISKS,))
+    return restored
+
+
+def build_params_apart_from_defaults(form: object) -> dict[str, Any]:
+    """Convert a form to params, in which no secret of an instance looks like that of the default."""
+    params = modelform.convert_form_to_params(form)
+    if not isinstance(form, BaseModel):
+        return params
+    values = _get_values_by_input_key(form)
+    for key, default in _find_defaults_with_secrets(type(form)).items():
+        param = params.get(key)
+        if param and has_default(param) and values[key] != default and _looks_like(param.value, default):
+            text = json.dumps(param.value).replace(json.dumps(_ASTERISKS), json.dumps(_OTHER_ASTERISKS))
+            params[key] = Param(json.loads(text), description=param.description, **param.schema)
+    return params
+
+
+def _find_defaults_with_secrets(model_class: type[BaseModel]) -> dict[str, Any]:
+    defaults = {}
+    for name, field in model_class.model_fields.items():
+        if getattr(field, "default_factory_takes_validated_data", False):
+            continue
+        default = field.get_default(call_default_factory=True)
+        if has_secret(default):
+            defaults[keys.get_input_key(model_class, name)] = default
+    return defaults
+
+
+def _looks_like(value: Any, default: Any) -> bool:
+    """Return whether a form value is what the form shows for *default*, by either kind of alias."""
+    shown = modelform.to_form_value(default)
+    return value in (shown, keys.rename_to_input_keys(type(default), shown))
+
+
+def restore_secrets(initial: Any, entered: Any, unchanged: Collection[Any] = (None, "", _ASTERISKS)) -> Any:
     """Return form values with the secrets of *initial* that the user has not replaced.
 
+    :param unchanged: The entries that keep a secret.
     :raises ValueError: If it is unknown which secret some asterisks stand for.
     """
     if _is_secret(initial):
-        return initial.get_secret_value() if entered in (None, "", _ASTERISKS) else entered
+        return initial.get_secret_value() if entered in unchanged else entered
     if not has_secret(initial):
         return entered
     if isinstance(entered, Mapping):
         fields = _get_values_by_input_key(initial)
-        return {key: restore_secrets(fields.get(key), value) for key, value in entered.items()}
+        return {key: restore_secrets(fields.get(key), value, unchanged) for key, value in entered.items()}
     if isinstance(entered, list):
-        return _restore_items(list(initial), entered)
+        return _restore_items(list(initial), entered, unchanged)
     return entered
 
 
-def _restore_items(initial: list[Any], entered: list[Any]) -> list[Any]:
+def _restore_items(initial: list[Any], entered: list[Any], unchanged: Collection[Any]) -> list[Any]:
     """Restore the secrets of the unchanged items in a list, which may have moved."""
     shown = [keys.rename_to_input_keys(type(item), modelform.to_form_value(item)) for item in initial]
     if entered == shown:
-        return list(map(restore_secrets, initial, entered))
+        return [restore_secrets(old, new, unchanged) for old, new in zip(initial, entered, strict=True)]
     items = []
     for number, item in enumerate(entered, start=1):
         if shown.count(item) == 1:
-            items.append(restore_secrets(initial[shown.index(item)], item))
+            items.append(restore_secrets(initial[shown.index(item)], item, unchanged))
         elif json.dumps(_ASTERISKS) in json.dumps(item):
             raise ValueError(f"enter the secret of item {number} again, because its list has changed.")
         else:
@@ -81,7 +136,8 @@ def check_secrets_are_entered(value: Any, path: tuple[str | int, ...] = ()) -> N
     :raises ValueError: If a secret still has them.
     """
     if _is_secret(value):
-        if value.get_secret_value() in (_ASTERISKS, _ASTERISKS.encode()):
+        masks = (_ASTERISKS, _OTHER_ASTERISKS)
+        if value.get_secret_value() in (*masks, *map(str.encode, masks)):
             field = ".".join(map(str, path))
             raise ValueError(f"field {field!r}: enter the secret, because the form has only asterisks.")
         return

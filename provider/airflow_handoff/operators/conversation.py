@@ -468,7 +468,9 @@ def _describe_initial_values(params: Mapping[str, Any]) -> str:
 def _find_form_filler(form: object) -> Callable[[Mapping[str, Any]], FilledForm] | None:
     if isinstance(form, BaseModel):
         return lambda values: FilledForm(type(form), form_secrets.restore_secrets(form, values))
-    return partial(FilledForm, form) if hints.is_model(form) else None
+    if hints.is_model(form):
+        return lambda values: FilledForm(form, form_secrets.restore_default_secrets(form, values))
+    return None
 
 
 _CURRENT: contextvars.ContextVar[Conversation | None] = contextvars.ContextVar(

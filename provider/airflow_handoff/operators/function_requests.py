@@ -347,7 +347,7 @@ def apply_overrides(
     if isinstance(values.get("defaults"), str):
         values["defaults"] = [values["defaults"]]
     if "form" in values:
-        params = modelform.convert_form_to_params(values["form"])
+        params = form_secrets.build_params_apart_from_defaults(values["form"])
         values["form"] = arguments.build_form_fields(params, dag=operator.get_dag())
         operator.params = arguments.build_default_params(values["form"])
     for name, value in values.items():

@@ -217,3 +217,53 @@ def test_a_rejection_needs_no_nested_secret(driver, decorator):
         decorate = getattr(task, decorator)(task_id="enter", form=Login, options=["OK", "Reject"])
         operator = decorate(lambda: Question(form=LOGIN))().operator
     assert driver.answer(operator, "Reject", pin="typed").state == "success"
+
+
+class Database(BaseModel):
+    """Its secret is nested in a form."""
+
+    host: str = Field("db", alias="hostName")
+    password: SecretStr
+
+
+class Job(BaseModel):
+    """Has secrets in each kind of default."""
+
+    db: Database = Database(password="own")
+    replicas: list[Database] = [Database(hostName="b", password="listed")]
+    tokens: dict[str, SecretStr] = Field(default_factory=lambda: {"api": SecretStr("made")})
+    pin: SecretStr = Field(default_factory=lambda: SecretStr("1234"))
+
+
+@pytest.mark.compat
+@pytest.mark.parametrize("decorator", DECORATORS)
+def test_an_untouched_default_keeps_its_nested_secret(driver, decorator):
+    """It is in no XCom."""
+    assert submit_form(driver, decorator, Job, {}) == Job()
+    assert "listed" not in str(driver.supervisor.xcoms)
+
+
+def test_the_timeout_of_an_entry_keeps_a_nested_default_secret(driver):
+    """It submits the initial values."""
+    with DAG("d"):
+        decorate = task.hitl_entry(task_id="enter", form=Job, response_timeout=timedelta(microseconds=1))
+        operator = decorate(lambda: None)().operator
+    assert driver.resume(operator, driver.start(operator), TIMEOUT).state == "success"
+    assert driver.supervisor.xcom("enter") == Job()
+
+
+@pytest.mark.parametrize(("entered", "expected"), [("**********", "own"), ("typed", "typed"), ("", "")])
+def test_ask_keeps_the_secret_of_a_default_with_another_change(driver, entered, expected):
+    """Unless the user has replaced or emptied it."""
+    run = AskingRun(driver, lambda: ask("Connect?", form=Job).form.db.password.get_secret_value())
+    run.answer(db={"hostName": "other", "password": entered})
+    assert run.result == expected
+
+
+def test_the_default_never_replaces_the_nested_secret_of_an_instance(driver):
+    """Both would be shown as the same asterisks."""
+    instance = Job(db=Database(password="of the instance"))
+    with DAG("d"):
+        operator = task.hitl_entry(task_id="enter", form=Job)(lambda: Question(form=instance))().operator
+    outcome = driver.answer(operator, "OK", pin="typed")
+    assert "'db.password'" in RequestState.from_kwargs(outcome.kwargs).refused[-1].reasons[0]
