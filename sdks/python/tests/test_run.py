@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import json
 import os
 import subprocess
 import sys
@@ -469,6 +470,26 @@ class Logging(unittest.TestCase):
         run = run_program(startup("forks"))
         self.assertEqual(run.events(), ["loading", "of the parent"])
         self.assertRegex(run.stderr, r"(?m)^INFO \{.*of the child")
+
+    @unittest.skipUnless(sys.platform == "linux", "other systems cannot lock a pipe")
+    def test_long_records_of_forked_children_stay_whole(self):
+        """The supervisor masks a field only in a line that it can parse."""
+        script = (
+            "import logging, os\n"
+            "from airflow_handoff_sdk import logs\n"
+            "logs.install()\n"
+            "for _ in range(4):\n"
+            "    if not os.fork():\n"
+            "        for _ in range(20):\n"
+            "            logging.info('response', extra={'body': 'x' * 9000, 'access_token': 'abc123'})\n"
+            "        os._exit(0)\n"
+        )
+        environment = {"PYTHONPATH": str(SOURCE)}
+        with subprocess.Popen([sys.executable, "-c", script], stderr=subprocess.PIPE, env=environment) as run:
+            # Small reads keep the pipe full.
+            output = b"".join(iter(lambda: os.read(run.stderr.fileno(), 64), b""))
+        records = [json.loads(line[len("INFO ") :]) for line in output.splitlines()]
+        self.assertEqual([record["access_token"] for record in records], ["abc123"] * 80)
 
     def test_printed_lines(self):
         """What is printed goes to stdout, its last line without a newline too."""

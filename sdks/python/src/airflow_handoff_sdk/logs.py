@@ -187,8 +187,23 @@ def _write_to_stderr(data: bytes) -> None:
     if stream is None:
         sys.stderr.write(line)
         return
-    stream.write(line.encode())  # Another encoding would keep a secret from being masked.
-    stream.flush()
+    # A pipe mixes the long lines of several processes, which would keep a secret from being masked.
+    _set_file_lock(stream, is_locked=True)
+    try:
+        stream.write(line.encode())  # So would another encoding.
+        stream.flush()
+    finally:
+        _set_file_lock(stream, is_locked=False)
+
+
+def _set_file_lock(stream: Any, *, is_locked: bool) -> None:
+    """Lock or unlock a stream for this process, if the system can."""
+    try:
+        import fcntl
+
+        fcntl.lockf(stream, fcntl.LOCK_EX if is_locked else fcntl.LOCK_UN)
+    except (ImportError, OSError, TypeError, ValueError):
+        return
 
 
 def format_line(record: logging.LogRecord) -> bytes:
