@@ -7,9 +7,10 @@ from datetime import timedelta
 
 import pytest
 from tests.model.run import Run
-from tests.model.scenarios import APPROVAL, QUORUM, Scenario
+from tests.model.scenarios import APPROVAL, QUORUM, RESULT_QUORUM, Scenario
 from tests.tiers import mark_full
 
+from airflow_handoff.decorators import Question
 from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.operators.hitl import EscalationStep
 
@@ -78,3 +79,49 @@ def test_a_retry_sends_a_new_link_through_the_notifier_of_a_step(airflow):
     run.answer("ada")
     assert run.advance(kill_after=1)
     assert run.answer("dan", channel="link").is_success
+
+
+OUTDATED = "Asked again. The task failed after the last answer, so that answer does not apply."
+
+
+def list_notices(run, user="ada"):
+    """Return whether the page, the signed link, the inbox, the API and the last email have the notice."""
+    call = run.airflow.call
+    texts = [
+        call(user, "GET", f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=ask").text,
+        call(None, "GET", run.links(user)[-1]).text,
+        call(user, "GET", f"/handoff/inbox?view=all&dag={run.dag_id}").text,
+        str(run.request()),
+        [email for email in run.airflow.emails if user in email["To"]][-1].get_body("plain").get_content(),
+    ]
+    return {OUTDATED in text for text in texts}
+
+
+@pytest.mark.parametrize("quorum", [1, 2])
+def test_a_retry_with_another_draft_says_that_the_answer_does_not_apply(airflow, quorum):
+    run = start(airflow, RESULT_QUORUM, required_approvals=quorum, body="Draft {{ ti.try_number }}")
+    run.answer("ada")
+    assert run.advance(kill_after=1)
+    assert list_notices(run) == {True}
+    assert [email for email in airflow.emails if "ada" in email["To"]][-1]["Subject"] == "[Asked again] Pay?"
+    run.approve(*("ada", "bob")[:quorum])
+    assert len(run.received) == 1
+
+
+def test_a_retry_that_recovers_a_correction_does_not_ask_again(airflow):
+    run = start(airflow, RESULT_QUORUM, required_approvals=3)
+    run.answer("ada")
+    run.advance()
+    run.answer("bob", quantity=2)
+    assert run.advance(kill_after=1)
+    assert list_notices(run, "cleo") == {False}
+
+
+def test_a_retry_that_restores_a_round_does_not_ask_again(airflow):
+    scenario = Scenario("task.approval", "Approve", "Reject")
+    run = start(airflow, scenario, revise=lambda context, comment: Question(result={"quantity": 1}))
+    run.ok("ada", "POST", f"{run.handoff_path}/answer/ask", options=["Reject"], comment="Shorter, please.")
+    assert run.advance(kill_after=1)
+    assert list_notices(run) == {False}
+    run.approve("ada")
+    assert run.received == [{"quantity": 1}]

@@ -15,7 +15,7 @@ from airflow_handoff.hitl.presentation.earlier_attempts import (
     QuestionIdentity,
     hash_subject,
 )
-from airflow_handoff.hitl.recovery import list_lost_objections
+from airflow_handoff.hitl.recovery import has_outdated_answer, list_lost_objections
 from airflow_handoff.hitl.state import RequestState
 
 
@@ -47,7 +47,8 @@ def describe_earlier_attempts(runner: recovery.Runner, state: RequestState) -> d
     decision = _fetch_earlier_decision(runner, state)
     events = runner.past_events or recovery.fetch_past_events(runner)
     objections = list_lost_objections(events, state, runner.call, ti.try_number)
-    return {EARLIER_ATTEMPTS: EarlierAttempts(decision, objections)}
+    is_outdated = has_outdated_answer(events, state, runner.call, ti.try_number)
+    return {EARLIER_ATTEMPTS: EarlierAttempts(decision, objections, is_outdated)}
 
 
 def explain_overruled_decision(runner: recovery.Runner, state: RequestState) -> str:

@@ -113,6 +113,22 @@ def list_lost_objections(
     return tuple(event for event in uncounted if event.try_number < try_number)
 
 
+def has_outdated_answer(
+    events: Sequence[PastEvent], state: RequestState, call: Call | None, try_number: int
+) -> bool:
+    """Return whether a retry asks something other than what users had last answered."""
+    if call is not None:  # The earlier calls of ask() are other questions too.
+        return False
+    answers = [event for event in events if event.kind == "answer" and not event.is_cleared]
+    to_other_questions = [event for event in answers if not event.matches_question(state)]
+    if not to_other_questions:
+        return False
+    last = to_other_questions[-1]
+    # A correction or a request for changes that was counted has itself changed the question.
+    is_counted = any(is_same_answer(last.answer, answer) for answer in (*state.earlier, *state.votes))
+    return last.try_number < try_number and not is_counted
+
+
 def _is_objection(event: PastEvent, state: RequestState) -> bool:
     """Return whether a user wanted something else than a rule or a timeout would choose now, or may have."""
     if event.kind != "answer":

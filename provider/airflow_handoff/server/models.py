@@ -371,7 +371,7 @@ class RequestDescription(BaseModel):
     notice: str | None = Field(
         description="Sentences about those users, and about answers that a retry has lost."
     )
-    asked_again: str | None = Field(description="How it was decided before its task was cleared.")
+    asked_again: str | None = Field(description="Why it is asked again after a clear or a retry.")
     due_at: datetime | None = Field(description="Its deadline, or the Dag run's timeout if that is earlier.")
     at_deadline: str | None = Field(description="A sentence about what happens then.")
     body: str | None = Field(description="What to show instead of the stored body, if that is outdated.")

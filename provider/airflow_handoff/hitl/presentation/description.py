@@ -148,16 +148,19 @@ class Description:
         )
 
     def describe_earlier_decision(self, format_name: NameFormatter = str, zone: tzinfo = timezone.utc) -> str:
-        """Return how it was decided before a clear, or an empty string if it was not."""
-        decision = self.circumstances.earlier.decision
-        if decision is None:
-            return ""
-        return describe_earlier_decision(decision, self.question.subject, zone, format_name)
+        """Return why it is asked again after a clear or a retry, or an empty string."""
+        earlier = self.circumstances.earlier
+        about_decision = ""
+        if earlier.decision:
+            subject = self.question.subject
+            about_decision = describe_earlier_decision(earlier.decision, subject, zone, format_name)
+        return earlier.build_notice(about_decision)
 
     def summarize_earlier_decision(self, zone: tzinfo = timezone.utc) -> str:
         """Like :meth:`describe_earlier_decision`, for messages and signed links."""
-        decision = self.circumstances.earlier.decision
-        return summarize_earlier_decision(decision, zone) if decision else ""
+        earlier = self.circumstances.earlier
+        about_decision = summarize_earlier_decision(earlier.decision, zone) if earlier.decision else ""
+        return earlier.build_notice(about_decision)
 
     def describe_uncounted_answers(self, format_name: NameFormatter = str) -> str:
         """Return sentences about the answers that were not saved, or that a retry has not counted."""

@@ -26,6 +26,8 @@ if TYPE_CHECKING:
 #: The context key under which notifiers receive :class:`EarlierAttempts`.
 EARLIER_ATTEMPTS = "handoff_earlier_attempts"
 _MAX_SUBJECT_CHARS = 200
+#: It does not claim that nothing has happened, because a subclass may have acted on the answer.
+_OUTDATED_ANSWER = "The task failed after the last answer, so that answer does not apply."
 
 
 class EarlierDecision(NamedTuple):
@@ -98,10 +100,18 @@ class EarlierAttempts(NamedTuple):
     """What earlier attempts leave standing for a pending request.
 
     :param objections: The objections since the last clear that a retry has not counted.
+    :param has_outdated_answer: Whether a retry asks something other than what users had last answered.
     """
 
     decision: EarlierDecision | None = None
     objections: tuple[PastEvent, ...] = ()
+    has_outdated_answer: bool = False
+
+    def build_notice(self, about_decision: str) -> str:
+        """Say why users are asked again, given the sentence about the decision before a clear, if any."""
+        about_retry = _OUTDATED_ANSWER if self.has_outdated_answer else ""
+        reasons = " ".join(filter(None, (about_decision, about_retry)))
+        return f"Asked again. {reasons}" if reasons else ""
 
     def list_user_names(self) -> set[str]:
         """Return the names that the texts can mention."""
@@ -143,7 +153,7 @@ def summarize_earlier_decision(decision: EarlierDecision, zone: tzinfo) -> str:
     """Return only the outcome and the date, for readers who may not be allowed to see the record."""
     outcome = _describe_outcome(decision.ending)
     difference = ", but its content was different" if decision.has_other_content else ""
-    return f"Asked again. The earlier request was {outcome} on {_format_day(decision, zone)}{difference}."
+    return f"The earlier request was {outcome} on {_format_day(decision, zone)}{difference}."
 
 
 def describe_earlier_decision(
@@ -165,7 +175,7 @@ def describe_earlier_decision(
         clause += f" by {format_name(ending.by)}"
     if ending.options and classify_answer(ending.options) == "answered":
         clause += f" with “{shorten_text(', '.join(ending.options))}”"
-    return f"Asked again. {clause} on {_format_day(decision, zone)}{_describe_changes(decision)}."
+    return f"{clause} on {_format_day(decision, zone)}{_describe_changes(decision)}."
 
 
 def describe_uncounted_answers(objections: Sequence[PastEvent], format_name: NameFormatter) -> list[str]:

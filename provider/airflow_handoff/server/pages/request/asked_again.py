@@ -1,4 +1,4 @@
-"""The notice of a request that was decided before a clear. This blocks on the database."""
+"""The notice of a request that is asked again after a clear or a retry. This blocks on the database."""
 
 from __future__ import annotations
 
@@ -43,12 +43,11 @@ def build_notice(
     *,
     is_logged_in: bool,
 ) -> AskedAgain | None:
-    """Return what the reader may know of the earlier decision, if there was one."""
+    """Return what the reader may know of the earlier decision or answer, if there was one."""
     decision = description.circumstances.earlier.decision
-    if decision is None:
-        return None
-    if not is_logged_in:
-        return AskedAgain(description.summarize_earlier_decision(formats.zone))
+    if decision is None or not is_logged_in:
+        summary = description.summarize_earlier_decision(formats.zone)
+        return AskedAgain(summary) if summary else None
     text = description.describe_earlier_decision(names.format_name, formats.zone)
     earlier_record = replace(record, map_index=decision.map_index)
     finished_work = ""

@@ -17,7 +17,7 @@ from airflow_handoff.hitl.presentation.earlier_attempts import (
     QuestionIdentity,
     hash_subject,
 )
-from airflow_handoff.hitl.recovery import list_lost_objections
+from airflow_handoff.hitl.recovery import has_outdated_answer, list_lost_objections
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.server.services.audit.earlier_decisions import iter_decisions
 from airflow_handoff.server.services.audit.requests import (
@@ -43,7 +43,7 @@ def select_tasks_with_past(requests: Sequence[StoredRequest]) -> list[RequestRec
 
 
 def read_earlier_attempts(request: StoredRequest, recorded: TaskRequests) -> EarlierAttempts:
-    """Return the decision before the last clear, and the objections before a retry."""
+    """Return the decision before the last clear, and the answers that a retry has not counted."""
     if request.state and request.state.callback:
         return EarlierAttempts()
     position = request.call.position if request.call else None
@@ -51,7 +51,16 @@ def read_earlier_attempts(request: StoredRequest, recorded: TaskRequests) -> Ear
     decision = _find_earlier_decision(request.record, recorded, question)
     if decision and request.state is None and request.status is RequestStatus.BUSY:  # Its digest is unknown.
         decision = decision._replace(has_other_content=False)
-    return EarlierAttempts(decision, _read_lost_objections(request, recorded.current))
+    events = _read_events_if_retried(request, recorded.current)
+    if not events:
+        return EarlierAttempts(decision)
+    record = request.record
+    if request.state is None:  # Other providers and programs recover no answers.
+        state = RequestState(approval_key=record.task_id, kind="approval", question=request.question)
+        return EarlierAttempts(decision, list_lost_objections(events, state, request.call, record.try_number))
+    objections = list_lost_objections(events, request.state, request.call, record.try_number)
+    is_outdated = has_outdated_answer(events, request.state, request.call, record.try_number)
+    return EarlierAttempts(decision, objections, is_outdated)
 
 
 def describe_earlier_decision(record: RequestRecord, question: Sequence[Any]) -> dict[str, Any]:
@@ -61,21 +70,16 @@ def describe_earlier_decision(record: RequestRecord, question: Sequence[Any]) ->
     return {"decision": decision.serialize() if decision else None}
 
 
-def _read_lost_objections(request: StoredRequest, recorded: RecordedRequest) -> tuple[PastEvent, ...]:
+def _read_events_if_retried(request: StoredRequest, recorded: RecordedRequest) -> Sequence[PastEvent]:
     record = request.record
     if all(entry.details.ti_id == record.ti_id for entry in recorded.entries):
         return ()
     if request.state is None and request.status is RequestStatus.BUSY:  # It may have yet to store its votes.
         return ()
     try:
-        events = read_past_events(record)
+        return read_past_events(record)
     except FormatTooNew:  # The timeline reports that entry.
         return ()
-    # Other providers and programs recover no answers.
-    state = request.state or RequestState(
-        approval_key=record.task_id, kind="approval", question=request.question
-    )
-    return list_lost_objections(events, state, request.call, record.try_number)
 
 
 def _find_earlier_decision(
