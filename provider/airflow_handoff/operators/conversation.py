@@ -41,13 +41,12 @@ from airflow_handoff.hitl.recovery import Call, assess_past_events
 from airflow_handoff.hitl.replay import Progress, QuestionRecord
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import Refused
+from airflow_handoff.operators.computed import Computed, Question
 from airflow_handoff.operators.function_requests import apply_overrides, call_decorated_function
 from airflow_handoff.operators.hitl import ApprovalPolicy, HITLOperator, HumanTimeout
 from airflow_handoff.operators.outputs import WITHHOLD_ARGUMENT
 from airflow_handoff.operators.taskflow import (
-    Computed,
     FunctionOperator,
-    Question,
     derive_subject,
     set_fallback_argument,
 )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn
@@ -28,21 +28,16 @@ from airflow_handoff.hitl.question import Answer, FormField
 from airflow_handoff.hitl.question import Question as AskedQuestion
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import Refused
-from airflow_handoff.operators.taskflow import (
-    ApprovalFunctionOperator,
-    Computed,
-    FunctionOperator,
-    Question,
-    resolve_return_annotation,
-)
+from airflow_handoff.operators.computed import Computed, Question
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
     from airflow_handoff._request.definition import RequestArguments
+    from airflow_handoff._results.options import ResultOptions
     from airflow_handoff._results.revisions import ResultReviser
     from airflow_handoff.hitl.verdict import Revised
-    from airflow_handoff.operators.hitl import HITLOperator
+    from airflow_handoff.operators.hitl import ApprovalOperator, HITLOperator
 
 _UNSET: Any = object()
 _NOT_REVISED_NOTICE = (
@@ -55,9 +50,17 @@ _NO_RESULT_BODY = "The task has produced no result."
 class FunctionRequest:
     """The request of ``@task.hitl``, ``@task.hitl_entry`` or ``@task.hitl_branch``."""
 
-    def __init__(self, task: FunctionOperator, runner: RequestRunner) -> None:
+    def __init__(
+        self,
+        task: HITLOperator,
+        runner: RequestRunner,
+        function: Callable[..., Any],
+        form_model: type[BaseModel] | None,
+    ) -> None:
         self.task = task
         self.runner = runner
+        self.function = function
+        self.form_model = form_model
 
     def create_state(self, *, is_new_request: bool = False) -> RequestState:
         """Call the function, and return the request that it describes."""
@@ -79,7 +82,7 @@ class FunctionRequest:
                 f"{self.task.task_id!r} has no options. Pass them to the decorator or return them in a "
                 "Question."
             )
-        if isinstance(self.task, ApprovalFunctionOperator):
+        if self.task.kind == "approval":
             request_args = replace(request_args, read_result=lambda: question.result)
         return self.runner.build_state(request_args, is_new_request=is_new_request)
 
@@ -104,13 +107,13 @@ class FunctionRequest:
         if isinstance(value, str):
             return Question(body=value)
         raise InvalidQuestion(
-            f"{self.task.python_callable.__qualname__} must return a string (the body) or a Question, got "
+            f"{self.function.__qualname__} must return a string (the body) or a Question, got "
             f"{type(value).__name__}."
         )
 
     def _check_form(self, form: Any) -> None:
         model = type(form) if isinstance(form, BaseModel) else form
-        if hints.is_model(model) and model is not self.task.form_model:
+        if hints.is_model(model) and model is not self.form_model:
             raise InvalidQuestion(
                 f"{model.__qualname__} is not the form of {self.task.task_id!r}. Pass "
                 f"form={model.__qualname__} to the decorator. The Question can then provide an instance "
@@ -119,37 +122,48 @@ class FunctionRequest:
 
     def find_form_errors(self, answer: Answer) -> Sequence[str]:
         """Return the reasons why the task's model does not accept the answer, if it has a model."""
-        if self.task.form_model is None:
+        if self.form_model is None:
             return ()
-        return arguments.collect_errors(FilledForm, self.task.form_model, answer.params_input)
+        return arguments.collect_errors(FilledForm, self.form_model, answer.params_input)
 
     def find_missing_secrets(self, answer: Answer) -> Sequence[str]:
         """Return the errors for the secrets of the task's model that a valid answer has not entered."""
-        if self.task.form_model is None:
+        if self.form_model is None:
             return ()
-        filled_form = FilledForm(self.task.form_model, answer.params_input)
+        filled_form = FilledForm(self.form_model, answer.params_input)
         return arguments.collect_errors(form_secrets.check_secrets_are_entered, filled_form.model)
 
     def build_return_value(self, state: RequestState, answer: Answer, standard_result: dict[str, Any]) -> Any:
         """Return the standard result. If the form is a model, the values are an instance of it."""
-        if self.task.form_model is None:
+        if self.form_model is None:
             return standard_result
-        filled_form = FilledForm(self.task.form_model, answer.params_input)
+        filled_form = FilledForm(self.form_model, answer.params_input)
         return {**standard_result, "params_input": filled_form.prepare_for_xcom()}
 
 
 class ResultRequest(FunctionRequest):
     """The request of ``@task.approval``, which holds the function's result until it is approved."""
 
-    task: ApprovalFunctionOperator
+    task: ApprovalOperator
+
+    def __init__(
+        self,
+        task: ApprovalOperator,
+        runner: RequestRunner,
+        function: Callable[..., Any],
+        form_model: type[BaseModel] | None,
+        options: ResultOptions,
+    ) -> None:
+        super().__init__(task, runner, function, form_model)
+        self.options = options
 
     @property
     def held_result(self) -> HeldResult:
         """The result. The runner keeps it, because each hook of the operator creates its own request."""
-        task, runner = self.task, self.runner
+        runner = self.runner
         if not isinstance(runner.held_result, HeldResult):
-            options = task._build_result_options(task.python_callable)
-            runner.held_result = HeldResult(options, runner, has_multiple_outputs=bool(task.multiple_outputs))
+            has_multiple_outputs = bool(self.task.multiple_outputs)
+            runner.held_result = HeldResult(self.options, runner, has_multiple_outputs=has_multiple_outputs)
         return runner.held_result
 
     def create_state(self, *, is_new_request: bool = False) -> RequestState:
@@ -199,23 +213,23 @@ class ResultRequest(FunctionRequest):
         """
         question_fields = enforcement.drop_enforced_arguments(self.task, question_fields)
         result = question_fields["result"]
-        hint = resolve_return_annotation(self.task.python_callable)
+        hint = self.options.hint
         if isinstance(result, BaseModel) and type(result) not in hints.list_members(hint):
             raise InvalidQuestion(
-                f"{self.task.python_callable.__qualname__} returns a {type(result).__qualname__}. Annotate "
+                f"{self.function.__qualname__} returns a {type(result).__qualname__}. Annotate "
                 f"it with `-> {type(result).__qualname__}`, or `-> {type(result).__qualname__} | Question`, "
                 "so that downstream tasks can deserialize the result."
             )
         body = question_fields.get("body", self.runner.arguments.body)
         stored_proposal = self.held_result.store_proposal(result, question_fields.get("before"), body)
         overrides = {name: value for name, value in question_fields.items() if name != "before"}
-        if self.task.edit or stored_proposal.proposal.table:
+        if self.options.edit or stored_proposal.proposal.table:
             overrides["form"] = _build_review_form(self.runner, question_fields, stored_proposal)
         if body is None and unions.is_result_missing(result, hint):
             overrides["body"] = _NO_RESULT_BODY
         shown_result = stored_proposal.shown_result
         is_text = isinstance(result, str)
-        form_shows_result = self.task.edit is True and not is_text
+        form_shows_result = self.options.edit is True and not is_text
         if shown_result is None or shown_result.is_private or shown_result.table or form_shows_result:
             return Question(**overrides), stored_proposal
         if shown_result.value is None and question_fields.keys() == {"result"}:

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, fields
 from types import SimpleNamespace
 from typing import (
     TYPE_CHECKING,
@@ -22,7 +21,7 @@ from typing import (
 )
 
 from airflow_handoff._arguments import effective, mapping
-from airflow_handoff._request import arguments, dagchecks
+from airflow_handoff._request import dagchecks
 from airflow_handoff._results import hints
 from airflow_handoff._results.options import ResultOptions
 from airflow_handoff._schema import keys
@@ -31,6 +30,8 @@ from airflow_handoff.compat.taskflow import DecoratedOperator, task_decorator_fa
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.policy_fields import CONTINUE
 from airflow_handoff.operators.calls import refuse_calls_in_tasks
+from airflow_handoff.operators.computed import Computed, convert_form_to_params
+from airflow_handoff.operators.computed import Question as Question
 from airflow_handoff.operators.hitl import (
     ApprovalOperator,
     HITLBranchOperator,
@@ -41,9 +42,7 @@ from airflow_handoff.operators.outputs import WITHHOLD_ARGUMENT
 
 if TYPE_CHECKING:
     from airflow_handoff._request.runner import RequestRunner
-    from airflow_handoff.hitl import annotations as types
     from airflow_handoff.hitl.question import Answer
-    from airflow_handoff.hitl.question import Question as AskedQuestion
     from airflow_handoff.hitl.state import RequestState
     from airflow_handoff.hitl.verdict import Revised
     from airflow_handoff.operators.function_requests import FunctionRequest, ResultRequest
@@ -55,76 +54,9 @@ RESULT_KEY = keys.XCom.PENDING_RESULT
 DIFF_KEY = keys.DIFF
 #: The XCom that lists the rows that were excluded from a table.
 EXCLUDED_KEY = keys.EXCLUDED
-_UNSET: Any = object()
 _FORM_AND_PARAMS_ERROR = (
     '"form" and "params" both describe the form. Move the fields from "params" into "form".'
 )
-
-
-class Computed:
-    """Placeholder for an argument that the function computes at run time."""
-
-    def __repr__(self) -> str:
-        return "computed when the task runs"
-
-
-@dataclass(frozen=True)
-class Question:
-    """A request computed by a decorated function. Omitted fields default to the decorator's arguments.
-
-    Import this class from ``airflow_handoff.decorators``. The ``Question`` in
-    ``airflow_handoff.operators.hitl`` is the complete, stored form of a request. Decorated functions and
-    ``revise`` may return either.
-
-    :param subject: The title of the request.
-    :param body: Details in Markdown.
-    :param options: The options to choose from.
-    :param form: The form: a mapping of ``Param`` objects or default values, or a Pydantic model.
-    :param assigned_users: The users who may answer.
-    :param defaults: The options chosen on timeout.
-    :param multiple: Whether more than one option may be chosen.
-    :param response_timeout: How long to wait for an answer.
-    :param result: For ``@task.approval``, the value to show and to return on approval. Defaults to the body.
-        ``revise`` uses it to replace a rejected result.
-    :param before: For ``@task.approval``, the rows, the text or the fields that the result replaces.
-        Approvers see the differences.
-    :param attachments: Files for approvers to review, by name.
-    """
-
-    subject: str = _UNSET
-    body: str | None = _UNSET
-    options: Sequence[str] = _UNSET
-    form: Form | None = _UNSET
-    assigned_users: types.Users | None = _UNSET
-    defaults: types.Texts | None = _UNSET
-    multiple: bool = _UNSET
-    response_timeout: types.Timeout | None = _UNSET
-    result: Any = _UNSET
-    before: Any = _UNSET
-    attachments: types.Attachments | None = _UNSET
-
-    def said(self) -> dict[str, Any]:
-        """Return the fields that are set, by name."""
-        values = {field.name: getattr(self, field.name) for field in fields(self)}
-        return {name: value for name, value in values.items() if value is not _UNSET}
-
-    def changing(self, asked: AskedQuestion) -> AskedQuestion:
-        """Apply this result of ``revise`` to *asked*.
-
-        :raises InvalidQuestion: If it sets a field that ``revise`` cannot change.
-        """
-        overrides = self.said()
-        overrides.pop("attachments", None)  # The runner stores them.
-        if unsupported := overrides.keys() - {"subject", "body", "options", "form", "multiple"}:
-            raise InvalidQuestion(
-                f'"revise" can change only the content of a request, not {", ".join(sorted(unsupported))}.'
-            )
-        if "form" in overrides:
-            params = _convert_form_to_params(overrides["form"])
-            overrides["form"] = arguments.build_form_fields(params)
-        if "options" in overrides:
-            overrides["options"] = tuple(overrides["options"])
-        return asked.model_copy(update=overrides)
 
 
 class FunctionOperator(DecoratedOperator, HITLOperator):
@@ -146,7 +78,7 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
         if form is not None:
             if "params" in self._list_passed_arguments(kwargs):
                 raise InvalidQuestion(_FORM_AND_PARAMS_ERROR)
-            kwargs["params"] = _convert_form_to_params(form)
+            kwargs["params"] = convert_form_to_params(form)
             object.__setattr__(self, "_given_params", frozenset(kwargs["params"]))
         self.form_model = form if hints.is_model(form) else None
         self._register_models(python_callable, {**vars(self), "form": form})
@@ -167,7 +99,7 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
     def _create_request(self, runner: RequestRunner) -> FunctionRequest:
         from airflow_handoff.operators.function_requests import FunctionRequest
 
-        return FunctionRequest(self, runner)
+        return FunctionRequest(self, runner, self.python_callable, self.form_model)
 
     def _create_state(self, runner: RequestRunner, *, is_new_request: bool = False) -> RequestState:
         return self._create_request(runner).create_state(is_new_request=is_new_request)
@@ -313,7 +245,8 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
     def _create_request(self, runner: RequestRunner) -> ResultRequest:
         from airflow_handoff.operators.function_requests import ResultRequest
 
-        return ResultRequest(self, runner)
+        options = self._build_result_options(self.python_callable)
+        return ResultRequest(self, runner, self.python_callable, self.form_model, options)
 
     def _start_next_round(self, runner: RequestRunner, state: RequestState, verdict: Revised) -> RequestState:
         return self._create_request(runner).start_next_round(state, verdict)
@@ -347,12 +280,6 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         if self.APPROVE in answer.chosen_options:  # An empty result has no table that pushes these.
             records |= {DIFF_KEY: {}, EXCLUDED_KEY: []}
         return records
-
-
-def _convert_form_to_params(form: object) -> dict[str, Any]:
-    from airflow_handoff._results import modelform  # Only tasks with a form need it.
-
-    return modelform.convert_form_to_params(form)
 
 
 def _check_on_reject(on_reject: object) -> None:
