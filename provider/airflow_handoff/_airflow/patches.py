@@ -257,6 +257,17 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             reach="internal",
         ),
     ),
+    "Scheduler": (
+        Patch(
+            "preload",
+            ("server.plugin", "preload"),
+            "With LocalExecutor, imports Handoff's operators before the workers are forked. An error is only "
+            "logged.",
+            "Saves each approval the time for these imports.",
+            requires=("airflow.jobs.job:get_listener_manager",),
+            reach="shared",
+        ),
+    ),
     "Dag processor and workers": (
         Patch(
             "supervisor",
