@@ -210,15 +210,19 @@ def read_entries(
     if own_entries is not None:
         username, own_dag_ids = own_entries
         is_readable = or_(is_readable, and_(Log.owner == username, Log.dag_id.in_(own_dag_ids)))
-    conditions = [Log.event.in_(events), is_readable, *where]
+    is_one_task = dag_ids is not None and run_id is not None and task_id is not None
+    is_wanted = match_task_events(events) if is_one_task else Log.event.in_(events)
+    conditions = [is_wanted, is_readable, *where]
     if run_id is not None:
         conditions.append(match_exactly(Log.run_id, run_id))
     if task_id is not None:
         conditions.append(match_exactly(Log.task_id, task_id))
     if iteration is not None:
         conditions.append(_select_entry_iteration() == iteration)
-    if map_index is not None:
-        conditions.append(func.coalesce(Log.map_index, -1) == map_index)
+    if map_index == -1:
+        conditions.append(func.coalesce(Log.map_index, -1) == -1)
+    elif map_index is not None:  # Only a plain comparison can use the index.
+        conditions.append(Log.map_index == map_index)
     if after_try is not None:
         conditions.append(Log.try_number > after_try)
     conditions += match_time_range(Log.dttm, since, until)
@@ -226,6 +230,14 @@ def read_entries(
         last_time, last_id = after
         conditions += [Log.dttm >= last_time, or_(Log.dttm > last_time, Log.id > last_id)]
     return read_matching_entries(*conditions, limit=limit, offset=offset)
+
+
+def match_task_events(events: Sequence[str]) -> ColumnElement[bool]:
+    """Match *events* in a query that also selects tasks.
+
+    ``lower()`` keeps the database from reading the index on the event, which has the entries of all Dags.
+    """
+    return func.lower(Log.event).in_(events)
 
 
 def match_digest_or_ticket(digest: str) -> ColumnElement[bool]:
@@ -277,8 +289,7 @@ def _match_tasks_in_batches(
 ) -> Iterator[ColumnElement[bool]]:
     """Yield conditions that together match the entries of *events* for some task instances."""
     columns = (Log.dag_id, Log.run_id, Log.task_id, Log.map_index)
-    # lower() keeps the database from choosing the index on the event instead of the one on the task.
-    is_wanted = func.lower(Log.event).in_(events)
+    is_wanted = match_task_events(events)
     remaining_tasks = set(tasks)
     complete_tasks = {task for task in remaining_tasks if None not in task}
     if get_dialect() == "postgresql" and complete_tasks:

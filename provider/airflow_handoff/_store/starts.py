@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -15,7 +15,7 @@ from airflow.models.taskinstance import TaskInstance as TI
 from airflow.models.taskinstance import TaskInstanceNote
 from airflow.models.xcom import XComModel
 from airflow.utils.session import create_session
-from sqlalchemy import Text, and_, bindparam, case, cast, func, or_, select
+from sqlalchemy import Text, and_, bindparam, case, cast, func, or_, select, tuple_
 
 from airflow_handoff._schema.entries import Details, StartDenied, parse_details
 from airflow_handoff._schema.envelopes import strip_envelopes
@@ -57,6 +57,19 @@ class Ending(NamedTuple):
     started_at: datetime | None = None
 
 
+class Attempt(NamedTuple):
+    """The current attempt of a task instance.
+
+    :param fields: The fields of ``TaskRecords``.
+    """
+
+    task_id: str
+    map_index: int
+    ti_id: str
+    ending: Ending
+    fields: dict[str, Any]
+
+
 class SuccessfulInstance(NamedTuple):
     """A task instance in the state ``success``."""
 
@@ -83,38 +96,35 @@ class EffectiveVersion(NamedTuple):
     is_pinned: bool
 
 
-def _match_instances(task_id: str, selector: InstanceSelector) -> ColumnElement[bool]:
-    conditions = [TI.task_id == task_id]
-    if selector.map_index is not None:
-        conditions.append(TI.map_index == selector.map_index)
-    if selector.iteration is not None:
-        conditions.append(build_iteration_column() == selector.iteration)
-    return and_(*conditions)
-
-
 class InstanceReader:
-    """Reads what is stored about the selected task instances of a run."""
+    """Reads what is stored about the selected task instances of a run.
+
+    It selects XComs and log entries by constants, and never joins them to the instances. On Airflow 3.4,
+    ``XComModel`` is a union, into which PostgreSQL does not push the condition of a join. It also expects one
+    instance in a run, and so would read a mapped task's rows once for each of its instances.
+    """
 
     def __init__(self, dag_id: str, run_id: str, selectors: Mapping[str, InstanceSelector]) -> None:
-        self._where = and_(
-            TI.dag_id == dag_id,
-            TI.run_id == run_id,
-            TI.state.is_distinct_from("removed"),
-            or_(*(_match_instances(task_id, selector) for task_id, selector in selectors.items())),
-        )
+        self._dag_id = dag_id
+        self._run_id = run_id
+        self._selectors = selectors
 
     def count_by_task(self) -> dict[str, int]:
         """Count the instances of each task."""
-        return dict(fetch_rows(select(TI.task_id, func.count(TI.id)).where(self._where).group_by(TI.task_id)))
+        return dict(fetch_rows(self._select_instances(func.count(TI.id)).group_by(TI.task_id)))
 
     def read_tasks_with_same_indexes(self) -> list[tuple[str, Any]]:
         """Return the task ID and value of each distinct XCom that lists tasks with the same map indexes."""
-        query = self._join_xcoms(select(TI.task_id, cast(XComModel.value, Text)).select_from(TI))
-        rows = fetch_rows(query.where(self._where, XComModel.key == XCom.ITEMS).distinct())
+        instances = self._select_instances(TI.id if HAS_REGIONS else TI.map_index)
+        owner = tuple_(XComModel.task_id, _select_xcom_owner())
+        # IS TRUE makes PostgreSQL read the instances once, instead of turning this into a join.
+        is_selected = owner.in_(instances).is_(True)
+        query = select(XComModel.task_id, cast(XComModel.value, Text)).distinct()
+        rows = fetch_rows(query.where(self._match_rows(XComModel), XComModel.key == XCom.ITEMS, is_selected))
         return [(task_id, _parse_xcom_value(text)) for task_id, text in rows]
 
-    def read_attempts(self, known_ending: Ending | None) -> list[tuple[str, int, Ending, dict[str, Any]]]:
-        """Return the task, map index and ending of each instance, with the fields of ``TaskRecords``.
+    def read_attempts(self, known_ending: Ending | None) -> list[Attempt]:
+        """Return the current attempt of each instance.
 
         :param known_ending: Stands for that of every instance, whose dates are slow to read.
         """
@@ -123,7 +133,9 @@ class InstanceReader:
         ending_columns = (
             () if known_ending else (TI.start_date, TI.end_date, TI.updated_at, TI.dag_version_id)
         )
-        query = self._select_columns(
+        query = self._select_instances(
+            build_map_index_column(),
+            TI.id,
             TI.state,
             TI.pid,
             TI.next_method,
@@ -136,8 +148,9 @@ class InstanceReader:
         rows = fetch_rows(query.outerjoin(HITLDetail, HITLDetail.ti_id == TI.id))
         attempts = []
         for row in rows:
-            task_id, index, state, pid, next_method, try_number, request_id, options_json, user_json = row[:9]
-            ending = known_ending or _build_ending(state, *row[9:])
+            task_id, index, ti_id, state, pid, next_method, try_number = row[:7]
+            request_id, options_json, user_json = row[7:10]
+            ending = known_ending or _build_ending(state, *row[10:])
             chosen_options = None
             # After a timeout, Airflow writes the defaults, which on_timeout may have overruled.
             if parse_json(user_json):
@@ -150,51 +163,88 @@ class InstanceReader:
                 "has_request": request_id is not None,
                 "chosen": chosen_options or (),
             }
-            attempts.append((task_id, index, ending, fields))
+            attempts.append(Attempt(task_id, index, str(ti_id), ending, fields))
         return attempts
 
-    def read_decision_xcoms(self) -> list[tuple[str, int, str, Any]]:
-        """Return the task, map index, key and value of the XComs about decisions.
+    def read_decision_xcoms(self, attempts: Iterable[Attempt]) -> list[tuple[str, int, str, Any]]:
+        """Return the task, map index, key and value of these attempts' XComs about decisions.
 
         The value is ``None`` unless it can exclude a downstream task.
         """
+        attempts_by_owner = {
+            (attempt.task_id, attempt.ti_id if HAS_REGIONS else str(attempt.map_index)): attempt
+            for attempt in attempts
+        }
+        xcoms = []
+        for task_id, owner, key, text, superseded_text in fetch_rows(self._select_decision_xcoms()):
+            attempt = attempts_by_owner.get((task_id, str(owner)))
+            if attempt is None:
+                continue
+            is_superseded = superseded_text and _is_skipped_by(attempt, superseded_text)
+            value = _parse_xcom_value(superseded_text if is_superseded else text)
+            xcoms.append((task_id, attempt.map_index, key, value))
+        return xcoms
+
+    def _select_decision_xcoms(self) -> AnySelect:
         key = XComModel.key
         value = cast(XComModel.value, Text)
-        # Before Airflow 3.4, a cleared task keeps the outcome of its previous attempt until it starts.
-        is_own_outcome = func.replace(value, "-", "").contains(func.replace(cast(TI.id, Text), "-", ""))
-        is_superseded = and_(TI.state == "skipped", value.contains("superseded"), is_own_outcome)
+        is_outcome = key.in_(_OUTCOME_KEYS)
         value_if_excluding = case(
-            (key.in_(_EXCLUSION_KEYS), value),
-            (key.in_(_OUTCOME_KEYS), case((value.contains("rejected") | is_superseded, value))),
+            (key.in_(_EXCLUSION_KEYS), value), (is_outcome, case((value.contains("rejected"), value)))
         )
-        query = self._join_xcoms(self._select_columns(key, value_if_excluding))
-        rows = fetch_rows(query.where(key.in_((*_EXCLUSION_KEYS, *_OUTCOME_KEYS, "return_value"))))
-        return [(task_id, index, key, _parse_xcom_value(text)) for task_id, index, key, text in rows]
+        value_if_superseded = case((is_outcome, case((value.contains("superseded"), value))))
+        query = select(XComModel.task_id, _select_xcom_owner(), key, value_if_excluding, value_if_superseded)
+        is_wanted = key.in_((*_EXCLUSION_KEYS, *_OUTCOME_KEYS, "return_value"))
+        return query.where(self._match_rows(XComModel), is_wanted)
 
-    def read_closing_entries(self) -> list[tuple[str, int, str, Details]]:
-        """Return the task, map index, event and details of the audit log entries that ended an attempt."""
-        is_same_task = and_(Log.dag_id == TI.dag_id, Log.task_id == TI.task_id, Log.run_id == TI.run_id)
-        query = self._select_columns(TI.id, Log.event, Log.extra).join(
-            Log, is_same_task & (Log.try_number == TI.try_number)
-        )
-        is_own_index = or_(Log.map_index == build_map_index_column(), Log.map_index.is_(None))
+    def read_closing_entries(self, attempts: Iterable[Attempt]) -> list[tuple[str, int, str, Details]]:
+        """Return the task, map index, event and details of the log entries that ended these attempts."""
+        attempts_by_id = {attempt.ti_id: attempt for attempt in attempts}
         entries = []
-        rows = fetch_rows(query.where(Log.event.in_(_CLOSING_EVENTS), is_own_index))
-        for task_id, index, ti_id, event, extra in rows:
+        for _, try_number, event, extra in sorted(fetch_rows(self._select_closing_entries())):
             details = parse_details(event, extra)
-            if details.ti_id == str(ti_id):
-                entries.append((task_id, index, event, details))
+            attempt = attempts_by_id.get(details.ti_id or "")
+            if attempt and attempt.fields["try_number"] == try_number:
+                entries.append((attempt.task_id, attempt.map_index, event, details))
         return entries
 
-    def _select_columns(self, *columns: Any) -> AnySelect:
-        return select(TI.task_id, build_map_index_column(), *columns).select_from(TI).where(self._where)
+    def _select_closing_entries(self) -> AnySelect:
+        query = select(Log.id, Log.try_number, Log.event, Log.extra)
+        return query.where(self._match_rows(Log), audit_log.match_task_events(_CLOSING_EVENTS))
 
-    def _join_xcoms(self, query: AnySelect) -> AnySelect:
-        xcom_model: Any = XComModel
-        if HAS_REGIONS:
-            return query.join(XComModel, xcom_model.task_instance_id == TI.id)
-        names = ("dag_id", "run_id", "task_id", "map_index")
-        return query.join(XComModel, and_(*(getattr(XComModel, name) == getattr(TI, name) for name in names)))
+    def _select_instances(self, *columns: Any) -> AnySelect:
+        iterations = (
+            (TI.task_id != task_id) | (build_iteration_column() == selector.iteration)
+            for task_id, selector in self._selectors.items()
+            if selector.iteration is not None
+        )
+        query = select(TI.task_id, *columns).select_from(TI)
+        return query.where(self._match_rows(TI), TI.state.is_distinct_from("removed"), *iterations)
+
+    def _match_rows(self, model: Any) -> ColumnElement[bool]:
+        """Match instances, XComs or log entries of all iterations, which ``map_index`` can also number."""
+        tasks = []
+        for task_id, selector in self._selectors.items():
+            is_selected = model.task_id == task_id
+            if selector.map_index is not None:
+                is_own_index = model.map_index == selector.map_index
+                if model is Log:  # An entry may have none.
+                    is_own_index |= Log.map_index.is_(None)
+                is_selected &= is_own_index
+            tasks.append(is_selected)
+        return and_(model.dag_id == self._dag_id, model.run_id == self._run_id, or_(*tasks))
+
+
+def _select_xcom_owner() -> Any:
+    """Select what tells the XComs of a task's instances apart."""
+    xcom_model: Any = XComModel
+    return xcom_model.task_instance_id if HAS_REGIONS else xcom_model.map_index
+
+
+def _is_skipped_by(attempt: Attempt, outcome_text: str) -> bool:
+    """Before Airflow 3.4, a cleared task keeps the outcome of its previous attempt until it starts."""
+    is_own_outcome = attempt.ti_id.replace("-", "") in outcome_text.replace("-", "")
+    return attempt.fields["state"] == "skipped" and is_own_outcome
 
 
 def _build_ending(

@@ -59,7 +59,11 @@ def evaluate_start(versions: RunVersions, record: RequestRecord) -> Evaluation:
 def _read_evidence(check: StartCheck, versions: RunVersions, record: RequestRecord) -> dict[str, Evidence]:
     graph = check.graph
     mapped_deciders = [decider for decider in check.deciders if decider.is_mapped]
-    item_records = _read_item_records(graph, record, mapped_deciders)
+    # Within their group, the records of other items cannot match any further task.
+    group_deciders = [
+        decider.task_id for decider in mapped_deciders if check.needs_only_own_index(decider, ItemMatches())
+    ]
+    item_records = _read_item_records(graph, record, mapped_deciders, group_deciders)
     items = _confirm_items(graph, record, _merge_item_records(item_records))
     own_index_tasks = [
         decider.task_id
@@ -155,17 +159,17 @@ def _read_records(
     :param edited_ids: The tasks whose instances have recorded different downstream tasks.
     """
     attempts = instances.read_attempts(versions.infer_ending(run_after))
-    records_by_instance = {(task_id, index): TaskRecords(**fields) for task_id, index, _, fields in attempts}
-    for task_id, index, key, value in instances.read_decision_xcoms():
-        if (task_id, index) in records_by_instance:
-            records_by_instance[task_id, index].xcoms[key] = value
+    records_by_instance = {
+        (attempt.task_id, attempt.map_index): TaskRecords(**attempt.fields) for attempt in attempts
+    }
+    for task_id, index, key, value in instances.read_decision_xcoms(attempts):
+        records_by_instance[task_id, index].xcoms[key] = value
     # The audit log is large, and adds nothing to the outcome XCom unless a user has marked the instance.
     if any(map(may_be_marked, records_by_instance.values())):
-        for task_id, index, event, details in instances.read_closing_entries():
-            if (task_id, index) in records_by_instance:
-                records_by_instance[task_id, index].entries[event] = details
+        for task_id, index, event, details in instances.read_closing_entries(attempts):
+            records_by_instance[task_id, index].entries[event] = details
     by_task: dict[str, dict[int, TaskRecords]] = {}
-    for task_id, index, ending, _ in attempts:
+    for task_id, index, _, ending, _ in attempts:
         records = records_by_instance[task_id, index]
         # A plain approval means the same in every version, as long as its item and its mapped tasks do.
         has_choice = records.routing is not None or records.state == "skipped"
@@ -200,12 +204,12 @@ def read_recorded_items(
 
 
 def _read_item_records(
-    graph: Graph, record: RequestRecord, deciders: Collection[Node]
+    graph: Graph, record: RequestRecord, deciders: Collection[Node], own_index_tasks: Collection[str] = ()
 ) -> dict[str, list[ItemMatches]]:
     """Return the distinct records of each task. There are several if the Dag was edited in between."""
     if not deciders:
         return {}
-    instances = _select_instances(graph, record, [decider.task_id for decider in deciders])
+    instances = _select_instances(graph, record, [decider.task_id for decider in deciders], own_index_tasks)
     records_by_task: dict[str, list[ItemMatches]] = {}
     for task_id, xcom_value in instances.read_tasks_with_same_indexes():
         records_by_task.setdefault(task_id, []).append(ItemMatches.parse(xcom_value))
