@@ -21,7 +21,7 @@ def filter_created_after_outcome(records: Sequence[RequestRecord]) -> list[Reque
         return []
     task = (Log.dag_id, Log.run_id, Log.task_id)
     query = select(*task, func.min(Log.dttm)).where(
-        Log.event == Event.OUTCOME,
+        audit_log.match_task_events([Event.OUTCOME]),
         Log.dag_id.in_({record.dag_id for record in records}),
         Log.run_id.in_({record.run_id for record in records}),
         Log.task_id.in_({record.task_id for record in records}),

@@ -118,10 +118,12 @@ def read_requesters(records: Sequence[RequestRecord]) -> dict[str, Mapping[str, 
     # The condition on task_id lets the database use Airflow's index on (dag_id, task_id, run_id).
     query = select(Log.id, Log.dag_id, Log.run_id, Log.owner_display_name, Log.extra).where(
         Log.dag_id.in_({record.dag_id for record in records}),
+        Log.task_id.is_(None),
         Log.run_id.in_({record.run_id for record in records}),
+        audit_log.match_task_events([Event.RUN_TRIGGERED]),
     )
     with open_read_session() as session:
-        rows = sorted(session.execute(query.filter_by(task_id=None, event=Event.RUN_TRIGGERED)))
+        rows = sorted(session.execute(query))
     latest_by_run = {(row.dag_id, row.run_id): row for row in rows}
     accounts: dict[str, Mapping[str, str]] = {}
     for record in records:

@@ -62,9 +62,8 @@ def read_tickets_by_attempt(session: Session, records: Sequence[RequestRecord]) 
     """Return the valid tickets of several attempts in order, by attempt ID."""
     columns = ("dag_id", "task_id", "run_id", "map_index")
     same_tasks = (getattr(Log, name).in_({getattr(record, name) for record in records}) for name in columns)
-    query = (
-        select(Log.extra, _select_unix_time()).where(Log.event == Event.TICKET, *same_tasks).order_by(Log.id)
-    )
+    is_ticket = audit_log.match_task_events([Event.TICKET])
+    query = select(Log.extra, _select_unix_time()).where(is_ticket, *same_tasks).order_by(Log.id)
     tickets_by_attempt: dict[str, dict[str, Ticket]] = defaultdict(dict)
     for extra, now in session.execute(query):
         details = entries.parse_details(Event.TICKET, extra)
