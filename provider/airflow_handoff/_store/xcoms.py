@@ -18,7 +18,7 @@ from airflow_handoff._store.records import (
     build_iteration_column,
     build_map_index_column,
 )
-from airflow_handoff._store.sql import fetch_rows, open_read_session, sort_query
+from airflow_handoff._store.sql import fetch_rows, fetch_scalar, open_read_session, sort_query
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 if TYPE_CHECKING:
@@ -79,12 +79,13 @@ def read_by_prefix(record: RequestRecord, prefix: str) -> dict[str, Any]:
     return {key: _decode_value(value) for key, value in fetch_rows(query)}
 
 
-def read_map_indexes(dag_id: str, run_id: str, task_id: str, key: str) -> list[int]:
-    """Return the map indexes of a task that have an XCom, in the order in which Airflow expands over them."""
+def read_source_index(dag_id: str, run_id: str, task_id: str, key: str, position: int) -> int | None:
+    """Return the map index whose XCom has this position when another task expands over a mapped task."""
     query = _select_xcoms(key).where(
         XComModel.dag_id == dag_id, XComModel.run_id == run_id, XComModel.task_id == task_id
     )
-    return sorted(index for (index,) in fetch_rows(query.with_only_columns(_select_xcom_map_index())))
+    query = query.with_only_columns(_select_xcom_map_index()).order_by(None).order_by(XComModel.map_index)
+    return fetch_scalar(query.offset(position).limit(1))
 
 
 def _fetch_by_task_key(query: AnySelect, decode_value: Callable[[Any], Any]) -> dict[TaskKey, Any]:

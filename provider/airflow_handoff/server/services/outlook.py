@@ -95,10 +95,15 @@ class Outlook:
         return predict_run(graph, record.task_id, question, frozenset(task_states.items()))
 
     @property
+    def has_blocked_work(self) -> bool:
+        """Whether later tasks cannot run, and the reader may know them."""
+        return self.prediction.blocked is not None and self.may_read("TASK_INSTANCE")
+
+    @property
     def blocked_work(self) -> BlockedWork | None:
         """The later tasks that cannot run, if the reader may know them."""
         blocked = self.prediction.blocked
-        if blocked is None or not self.may_read("TASK_INSTANCE"):
+        if blocked is None or not self.has_blocked_work:
             return None
         if not blocked.suspects:
             return blocked

@@ -130,7 +130,7 @@ def _find_review_reasons(
             continue
         # A list omits these facts, because they take several queries for each request.
         circumstances = description.circumstances._replace(
-            has_blocked_work=Outlook(request, user).blocked_work is not None,
+            has_blocked_work=Outlook(request, user).has_blocked_work,
             has_earlier_values=stages.has_earlier_values(request, user),
         )
         reasons[key] = replace(description, circumstances=circumstances).find_review_reason(reader, option)

@@ -118,28 +118,19 @@ def _find_earlier_requests(
         asked_at = record.row.created_at
     if asked_at is None:
         return _EarlierRequests()
-    finished = stages.read_finished_requests(record, asked_at)
-    if not finished:
+    own_index = {record.task_id: record.map_index} if record.map_index >= 0 else {}
+    finished = stages.FinishedRequests(record, asked_at, own_index)
+    total = finished.count_all()
+    if total and own_index:  # Matching the items of other tasks takes several queries.
+        finished = stages.FinishedRequests(record, asked_at, _match_map_indexes(record))
+        total = finished.count_all()
+    if not total:
         return _EarlierRequests()
-    matching_indexes = _match_map_indexes(record) if record.map_index >= 0 else {}
-    finished = [
-        stage
-        for stage in finished
-        if stage.task_id not in matching_indexes or matching_indexes[stage.task_id] == stage.map_index
-    ]
     account = resolve_account(user)
     if account is None or not apiserver.may_access(account, "GET", "HITL_DETAIL", record.dag_id):
-        return _EarlierRequests(total=len(finished), needs_login=True)
-    # An instance that cannot be matched may be about another item, so it is only counted.
-    ti_ids = [
-        ti_id
-        for ti_id, task_id, index in finished
-        if index < 0 or record.map_index < 0 or task_id in matching_indexes
-    ]
-    earlier_requests = map(
-        StoredRequest.from_record_ignoring_errors, inbox.load_records(ti_ids[-MAX_STAGES:]).values()
-    )
-    return _EarlierRequests(list(earlier_requests), len(finished))
+        return _EarlierRequests(total=total, needs_login=True)
+    earlier_records = inbox.load_records(finished.read_latest_ids(MAX_STAGES)).values()
+    return _EarlierRequests(list(map(StoredRequest.from_record_ignoring_errors, earlier_records)), total)
 
 
 def describe_earlier_answers(task_key: TaskKey, user: BaseUser) -> dict[str, Any]:
@@ -206,7 +197,9 @@ def _match_map_indexes(record: RequestRecord) -> dict[str, int]:
         return indexes_by_task
     nodes = graph.nodes
     requests = [node for node in nodes.values() if node.kind and node.is_mapped]
-    items = read_recorded_items(graph, record, requests)
+    own_node = nodes[task_id]
+    outside_group = [node for node in requests if node is not own_node and not node.has_same_groups(own_node)]
+    items = read_recorded_items(graph, record, outside_group)
     # Follow the tasks whose results each one expands over.
     while task_id in nodes:
         current_node = nodes[task_id]
@@ -222,10 +215,10 @@ def _match_map_indexes(record: RequestRecord) -> dict[str, int]:
         if current_node.source is None or source is None or not source.is_mapped or source.loop:
             break
         task_id, key = current_node.source
-        indexes = xcoms.read_map_indexes(record.dag_id, record.run_id, task_id, key)
-        if index >= len(indexes):
+        source_index = xcoms.read_source_index(record.dag_id, record.run_id, task_id, key, index)
+        if source_index is None:
             break
-        index = indexes[index]
+        index = source_index
         indexes_by_task[task_id] = index
     return indexes_by_task
 
