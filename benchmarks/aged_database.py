@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dev.history import backdate_columns, connect, copy_rows
 from sqlalchemy import Connection, create_engine, text
 
 #: Each answered request also adds ``TASKS`` task instances and ``LOG_ROWS`` unrelated audit log entries.
@@ -9,26 +10,12 @@ DAGS, TASKS, LOG_ROWS = 100, 10, 40
 RUN = {"dag_id": "n.dag_id", "run_id": "n.run_id"}
 
 
-def copy_rows(db: Connection, table: str, source: str, **changes: str) -> None:
-    """Insert a copy of each row ``t`` that *source* selects, replacing columns with SQL expressions."""
-    columns = list(db.execute(text(f"SELECT * FROM {table} LIMIT 0")).keys())
-    values = ", ".join(changes.get(name, f't."{name}"') for name in columns)
-    db.execute(text(f"INSERT INTO {table} SELECT {values} FROM {table} t, {source}"))
-
-
-def backdate_columns(*columns: str) -> dict[str, str]:
-    """Shift timestamps to the age of the copy, preserving their order."""
-    return {name: f't."{name}" - n.age' for name in columns}
-
-
 def add_runs(url: str, kind: str, numbers: range, days: int) -> None:
     """Add one run per number, spread over *days*, cycling through the runs of the Dag ``scale``.
 
     :param kind: The run ID prefix of the originals: ``answered`` or ``pending``.
     """
-    engine = create_engine(url, isolation_level="AUTOCOMMIT")
-    with engine.connect() as db:
-        db.execute(text("SET session_replication_role = replica"))  # Skip the foreign key checks.
+    with connect(url) as db:
         plan = f"""
             CREATE TEMPORARY TABLE n AS
             SELECT i, gen_random_uuid() AS id, 'aged_' || i % {DAGS} AS dag_id, '{kind}_' || i AS run_id,
@@ -47,7 +34,6 @@ def add_runs(url: str, kind: str, numbers: range, days: int) -> None:
             copy_rows(db, "task_instance", others, id="gen_random_uuid()", task_id="'step_' || k")
         db.execute(text("VACUUM ANALYZE"))
         db.execute(text("CHECKPOINT"))
-    engine.dispose()
 
 
 def _add_requests(db: Connection, other_rows: int) -> None:
