@@ -226,6 +226,10 @@ bench-open-pages: $(DEV_ENV)
 bench-start-check: $(FAB_ENV)
 	@$(FAB_BIN)/python -m benchmarks.start_check $(ARGS)
 
-.PHONY: features evidence $(BENCHMARKS) bench-answers bench-open-pages bench-request-page bench-start-check
+bench-batch-shapes: $(FAB_ENV)
+	@$(FAB_BIN)/python -m benchmarks.batch_shapes
+
+.PHONY: features evidence $(BENCHMARKS) bench-answers bench-open-pages bench-request-page bench-start-check \
+	bench-batch-shapes
 
 include scripts/release.mk
