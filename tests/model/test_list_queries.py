@@ -44,6 +44,11 @@ def test_only_the_exact_id_of_a_voter_omits_a_request(airflow):
     rows.add_task(run.dag_id, "R", "voted", policy=Rules(required_approvals=2), votes=(vote,))
     rows.add_task(run.dag_id, "R", "standard", ours=False)
     assert [count_keys(run, voter_id) for voter_id in ("zoë", "Zoë", "zoe", "zoë ")] == [2, 3, 3, 3]
+    for voter_id, count in (("zoë", 2), ("Zoë", 3)):
+        sample = inbox.RequestFilters(
+            dag_ids=[run.dag_id], ti_ids=inbox.sample_suspended_ids(10**4, voter_id)
+        )
+        assert len(inbox.read_keys(sample, "oldest")) == count
 
 
 def test_other_runs_are_the_newest_ones_in_order(airflow):

@@ -82,6 +82,7 @@ class RequestFilters:
     :param started_by: The allowed names of the user who triggered the run.
     :param since: For closed requests, the earliest time of the last activity. *until* is the latest.
     :param after: For :func:`read_keys`, ``asked_at`` and the ID of the previous page's last request.
+    :param ti_ids: For :func:`read_keys`, the allowed attempts, or ``None`` for all.
     """
 
     dag_ids: Collection[str] | None = None
@@ -98,6 +99,7 @@ class RequestFilters:
     awaited_names: frozenset[str] = frozenset()
     is_pending: bool = False
     run_ids: Collection[str] | None = None
+    ti_ids: Sequence[str] | None = None
 
     def build_conditions(self, table: Any) -> list[Any]:
         """Return the conditions on the Dag, run and task columns of a model."""
@@ -220,6 +222,12 @@ def read_keys(
     return [RequestKey._make(row) for row in fetch_rows(sort_query(query, *sort_columns))]
 
 
+def sample_suspended_ids(size: int, voter_id: str) -> list[str]:
+    """Return the IDs of any *size* suspended tasks, without those whose first vote is by this user."""
+    query = select(TI.id).where(TI.state.in_(sorted(SUSPENDED_STATES)), ~_match_first_voter(voter_id))
+    return [str(ti_id) for (ti_id,) in fetch_rows(query.limit(size))]
+
+
 def read_id_page(filters: RequestFilters, after_ti_id: str | None, limit: int) -> dict[str, str]:
     """Map a page of active requests to their Dags, in the order of their IDs. No other order has an index."""
     from airflow.models.hitl import HITLDetail
@@ -327,6 +335,8 @@ def _select_keys(filters: RequestFilters, active: bool) -> AnySelect:
             _select_asked_at() >= asked_at,
             (_select_asked_at() > asked_at) | (TI.id > to_id_column_type(TI.id, ti_id)),
         )
+    if filters.ti_ids is not None:
+        query = query.where(TI.id.in_([to_id_column_type(TI.id, ti_id) for ti_id in filters.ti_ids]))
     if active:
         query = query.where(TI.state.in_(ACTIVE_STATES))
     return query

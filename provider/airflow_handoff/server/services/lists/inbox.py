@@ -201,6 +201,17 @@ def count_answerable_requests(user: BaseUser, *, is_fresh: bool = False) -> Coun
         counted_at, count = cache_entry
         if now - counted_at <= CACHE_SECONDS:
             return count
-    count = list_keys(user, "mine", inbox.RequestFilters(), "oldest").count_requests()
+    count = _count_sample_first(user)
     _count_cache.put(user_id, (now, count))
     return count
+
+
+def _count_sample_first(user: BaseUser) -> Count:
+    """Count the user's requests. If a part of a large backlog exceeds the cap, the rest is not read."""
+    sample_size = 4 * MAX_COUNT
+    ti_ids = inbox.sample_suspended_ids(sample_size, to_respondent(user).id)
+    if len(ti_ids) == sample_size:
+        count = list_keys(user, "mine", inbox.RequestFilters(ti_ids=ti_ids), "oldest").count_requests()
+        if count.is_capped:
+            return count
+    return list_keys(user, "mine", inbox.RequestFilters(), "oldest").count_requests()

@@ -124,6 +124,24 @@ async def test_a_list_counts_to_100_and_loads_no_more(api: Api, dag_id: str, loa
     assert await subjects(api, dag_id, user="alice", page=5) == ["task100", "task101", "task102"]
 
 
+@pytest.mark.parametrize(
+    ("assignees", "title", "full_reads"),
+    [("a" * 9, "2+", 0), ("b" * 8 + "aa", "2", 1), ("ab" * 2 + "b" * 5, "2", 1), ("aaa", "2+", 1)],
+)
+async def test_the_badge_reads_all_keys_only_if_a_sample_cannot_tell(
+    api: Api, dag_id: str, monkeypatch: Any, assignees: str, title: str, full_reads: int
+) -> None:
+    """Each letter is a request for alice or for bob."""
+    monkeypatch.setattr(inbox, "MAX_COUNT", 2)
+    monkeypatch.setattr(store, "read_keys", read_keys := mock.Mock(wraps=store.read_keys))
+    for number, letter in enumerate(assignees):
+        ask(dag_id, f"task{number}", people=["alice" if letter == "a" else "bob"])
+    assert (
+        f">{title} waiting" in (await api.call("GET", "/handoff/badge.svg", user="alice", cookie=True)).text
+    )
+    assert sum(call.args[0].ti_ids is None for call in read_keys.call_args_list) == full_reads
+
+
 async def test_a_poll_notices_that_the_count_is_capped(api: Api, dag_id: str, monkeypatch: Any) -> None:
     """The page then needs a link to the next one."""
     monkeypatch.setattr(inbox, "MAX_COUNT", 1)
