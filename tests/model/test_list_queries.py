@@ -12,6 +12,7 @@ from tests.model.reviews import Review
 from airflow_handoff._store import inbox, other_runs, records
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import Vote
+from airflow_handoff.operators.hitl import ApprovalOperator
 from airflow_handoff.server.services.request import StoredRequest
 
 
@@ -70,3 +71,15 @@ def test_other_runs_are_the_newest_ones_in_order(airflow):
     assert list_runs(newer=True, limit=9) == "dcb"
     assert list_runs(newer=True, limit=2) == "dc"
     assert list_runs(newer=False, limit=9) == "a"
+
+
+def test_pending_requests_with_another_subject_are_not_loaded(airflow):
+    subject = """Pay "Zoë" 💶{{ ' again' if run_id in ('other', 'closed') else '' }}?"""
+    run = Payments(airflow, lambda: ApprovalOperator(task_id="ask", subject=subject))
+    for run_id in ("same", "other", "closed"):
+        run.call("rita", "POST", run.path.removesuffix("/R"), dag_run_id=run_id, logical_date=None)
+    run.call("ada", "POST", f"/handoff/v1/dags/{run.dag_id}/runs/closed/answer/ask", options=["Approve"])
+    record = records.read_request(run.dag_id, "R", "ask", -1)
+    states = [rows.SUSPENDED, "success"]
+    others = other_runs.read_task_instances(record, states, newer=True, limit=9, subject=record.row.subject)
+    assert [other.run_id for other in others] == ["closed", "same"]

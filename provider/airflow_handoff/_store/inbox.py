@@ -169,6 +169,11 @@ def select_pending_result() -> Any:
     return select_json_as_text(_select_state_field("result", "value"))
 
 
+def select_question_subject() -> Any:
+    """Select the subject in the request state. Airflow's row can have that of an earlier question."""
+    return _select_state_field("question", "subject")
+
+
 def match_word_in_request(word: str) -> ColumnElement[bool]:
     """Match the requests of :func:`select_requests` that contain a search term."""
     from airflow.models.hitl import HITLDetail

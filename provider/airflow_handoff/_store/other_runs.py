@@ -7,9 +7,11 @@ from collections.abc import Collection
 from airflow.models.dagrun import DagRun
 from airflow.models.taskinstance import TaskInstance as TI
 from airflow.utils.session import create_session
-from sqlalchemy import select
+from sqlalchemy import func, select
 
+from airflow_handoff._store.inbox import select_question_subject
 from airflow_handoff._store.records import (
+    SUSPENDED_STATES,
     RequestRecord,
     build_map_index_column,
     parse_request_record,
@@ -19,11 +21,13 @@ from airflow_handoff.compat.versions import HAS_PARTITIONS
 
 
 def read_task_instances(
-    record: RequestRecord, states: Collection[str], *, newer: bool, limit: int
+    record: RequestRecord, states: Collection[str], *, newer: bool, limit: int, subject: str | None = None
 ) -> list[RequestRecord]:
     """Read the task's instances in newer or older runs of the same partition, newest first.
 
     Runs are ordered by ``run_after``.
+
+    :param subject: Of those instances, omit the suspended ones that are known to have another subject.
     """
     with create_session(scoped=False) as session:
         own_run = session.execute(
@@ -49,5 +53,9 @@ def read_task_instances(
         ti_ids = list(session.scalars(query.order_by(DagRun.run_after.desc(), DagRun.id.desc()).limit(limit)))
         if not ti_ids:
             return []
-        rows = {row.id: row for row in session.execute(select_request_columns().where(TI.id.in_(ti_ids)))}
+        row_query = select_request_columns().where(TI.id.in_(ti_ids))
+        if subject is not None:
+            may_have_subject = func.coalesce(select_question_subject(), subject) == subject
+            row_query = row_query.where(TI.state.not_in(sorted(SUSPENDED_STATES)) | may_have_subject)
+        rows = {row.id: row for row in session.execute(row_query)}
     return [parse_request_record(rows[ti_id]) for ti_id in ti_ids if ti_id in rows]

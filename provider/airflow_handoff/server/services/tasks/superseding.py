@@ -46,10 +46,8 @@ def find_newer_request(
 ) -> NewerRequest | None:
     """Return the newest approved request after *record*, or else the newest pending one."""
     states = (*SUSPENDED_STATES, "scheduled", "queued", "running", "success")
-    requests = [
-        StoredRequest.from_record_ignoring_errors(newer_record)
-        for newer_record in other_runs.read_task_instances(record, states, newer=True, limit=MAX_RUNS)
-    ]
+    records = other_runs.read_task_instances(record, states, newer=True, limit=MAX_RUNS, subject=subject)
+    requests = [StoredRequest.from_record_ignoring_errors(newer_record) for newer_record in records]
     outcomes = read_outcomes(requests)
     if subject is not None:
         requests = [
