@@ -31,9 +31,6 @@ class ReadPool:
         self._max_silence = max_silence
         self._running_count = 0
         self._last_progress_at = 0.0
-        #: Whether the latest read to end has failed slowly, as when its client retries a refused connection.
-        #: Such reads end at different times, so that the store is never silent.
-        self._is_failing = False
         self._queue: deque[object] = deque()
         self._changed = threading.Condition()
 
@@ -50,7 +47,7 @@ class ReadPool:
         try:
             thread.start()
         except RuntimeError:
-            self._release_place(is_failing=False)
+            self._release_place()
             raise
         if not wait([result], deadline - time.monotonic()).done:
             raise StoreUnavailable(f"[handoff] files_path has not answered within {timeout:g} seconds.")
@@ -73,27 +70,22 @@ class ReadPool:
     def _wait_for_change(self, deadline: float) -> None:
         give_up_at = deadline
         if self._running_count >= self._max_reads:
-            silence = 0 if self._is_failing else self._max_silence
-            give_up_at = min(deadline, self._last_progress_at + silence)
+            give_up_at = min(deadline, self._last_progress_at + self._max_silence)
         seconds_left = give_up_at - time.monotonic()
         if seconds_left <= 0:
             raise StoreUnavailable("[handoff] files_path has not answered earlier reads yet.")
         self._changed.wait(seconds_left)
 
     def _run(self, read: Callable[[], T], result: Future[T]) -> None:
-        started_at = time.monotonic()
         try:
-            value = read()
-        except BaseException as error:
-            self._release_place(is_failing=time.monotonic() - started_at >= self._max_silence)
+            result.set_result(read())
+        except Exception as error:
             result.set_exception(error)
-        else:
-            self._release_place(is_failing=False)
-            result.set_result(value)
+        finally:
+            self._release_place()
 
-    def _release_place(self, *, is_failing: bool) -> None:
+    def _release_place(self) -> None:
         with self._changed:
-            self._is_failing = is_failing
             self._running_count -= 1
             self._last_progress_at = time.monotonic()
             self._changed.notify_all()

@@ -5,13 +5,10 @@
 from __future__ import annotations
 
 import threading
-import time
 from concurrent.futures import ThreadPoolExecutor
-from types import SimpleNamespace
 
 import pytest
 
-from airflow_handoff._store import read_pool
 from airflow_handoff._store.objects import StoreUnavailable
 from airflow_handoff._store.read_pool import ReadPool
 
@@ -41,25 +38,6 @@ def test_the_places_of_abandoned_reads_return_when_they_end(thaw):
         pool.run_read(lambda: "read", timeout=0.001)
     thaw.set()
     assert pool.run_read(lambda: "read", timeout=60) == "read"
-
-
-def test_nobody_waits_for_a_place_after_a_read_has_failed_slowly(thaw, monkeypatch):
-    pool = ReadPool(max_reads=1, max_silence=3600)
-    skipped = []
-    clock = SimpleNamespace(monotonic=lambda: time.monotonic() + sum(skipped))
-    monkeypatch.setattr(read_pool, "time", clock)
-
-    def retry_and_fail():
-        skipped.append(3600)
-        raise ConnectionRefusedError
-
-    with pytest.raises(ConnectionRefusedError):
-        pool.run_read(retry_and_fail, timeout=9000)
-    with pytest.raises(StoreUnavailable, match="within"):
-        pool.run_read(thaw.wait, timeout=0.001)
-    monkeypatch.setattr(pool._changed, "wait", lambda _: pytest.fail("The caller waits."))
-    with pytest.raises(StoreUnavailable, match="earlier reads"):
-        pool.run_read(lambda: "read", timeout=9000)
 
 
 def test_a_busy_store_refuses_nobody():
