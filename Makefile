@@ -226,10 +226,13 @@ bench-open-pages: $(DEV_ENV)
 bench-start-check: $(FAB_ENV)
 	@$(FAB_BIN)/python -m benchmarks.start_check $(ARGS)
 
+bench-files: $(DEV_ENV) .venv-$(NEWEST)-s3/ready
+	@$(BIN)/python -m benchmarks.files
+
 bench-batch-shapes: $(FAB_ENV)
 	@$(FAB_BIN)/python -m benchmarks.batch_shapes
 
 .PHONY: features evidence $(BENCHMARKS) bench-answers bench-open-pages bench-request-page bench-start-check \
-	bench-batch-shapes
+	bench-batch-shapes bench-files
 
 include scripts/release.mk
