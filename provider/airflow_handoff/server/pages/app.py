@@ -26,7 +26,6 @@ from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.server.caller import Client, LoopIteration, User
 from airflow_handoff.server.errors import ApiError, register_database_error_handlers
 from airflow_handoff.server.pages import failures, forms, link, out_of_office, progress, users
-from airflow_handoff.server.pages.drafts import browser_storage, form_input
 from airflow_handoff.server.pages.html import (
     SecurityHeaders,
     build_file_url,
@@ -39,6 +38,7 @@ from airflow_handoff.server.pages.inbox import export, history, lists, one_by_on
 from airflow_handoff.server.pages.inbox.list_query import read_position
 from airflow_handoff.server.pages.localization import read_browser_formats
 from airflow_handoff.server.pages.request import changes, downloads, media, receipt, view
+from airflow_handoff.server.pages.unsent import browser_storage, form_input
 from airflow_handoff.server.scope import RETURN_COOKIE
 from airflow_handoff.server.services.answers import withdrawal
 from airflow_handoff.server.services.answers.answer import AnswerService

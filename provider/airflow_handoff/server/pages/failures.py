@@ -6,9 +6,9 @@ from fastapi import Request, Response
 
 from airflow_handoff.exceptions import describe_import_error
 from airflow_handoff.server.pages import forms
-from airflow_handoff.server.pages.drafts.form_input import collect_unsent_input
-from airflow_handoff.server.pages.drafts.unsent_input import UnsentInput
 from airflow_handoff.server.pages.html import render_page
+from airflow_handoff.server.pages.unsent.form_input import collect_unsent_input
+from airflow_handoff.server.pages.unsent.unsent_input import UnsentInput
 from airflow_handoff.server.services.request import StoredRequest
 
 

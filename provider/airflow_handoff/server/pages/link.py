@@ -30,10 +30,10 @@ from airflow_handoff.hitl.votes import describe_vote_to_voter
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.limits import RateLimiter
 from airflow_handoff.server.pages import forms
-from airflow_handoff.server.pages.drafts import browser_storage, form_input
 from airflow_handoff.server.pages.html import build_page_url, get_base_path, render_page
 from airflow_handoff.server.pages.localization import read_browser_formats
 from airflow_handoff.server.pages.request import downloads, media, receipt, view
+from airflow_handoff.server.pages.unsent import browser_storage, form_input
 from airflow_handoff.server.scope import HIDDEN_QUERY_KEY
 from airflow_handoff.server.services import signing
 from airflow_handoff.server.services.answers.answer import MAX_VOTE_ATTEMPTS, AnswerService

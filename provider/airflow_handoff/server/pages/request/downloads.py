@@ -6,11 +6,11 @@ from starlette.responses import Response
 
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
-from airflow_handoff.server.pages.drafts.form_input import FormInput
 from airflow_handoff.server.pages.localization import read_submitted_formats
 from airflow_handoff.server.pages.request import content
 from airflow_handoff.server.pages.table import download, index
 from airflow_handoff.server.pages.table.selection import RowSelection
+from airflow_handoff.server.pages.unsent.form_input import FormInput
 from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.request import StoredRequest
 

@@ -27,14 +27,6 @@ from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.hitl.verdict import Counted
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms, users
-from airflow_handoff.server.pages.drafts import browser_storage
-from airflow_handoff.server.pages.drafts.form_input import (
-    ConfirmationRequired,
-    FormInput,
-    collect_unsent_input,
-)
-from airflow_handoff.server.pages.drafts.table_draft import UnsentEdits
-from airflow_handoff.server.pages.drafts.unsent_input import sign_inputs
 from airflow_handoff.server.pages.html import build_page_query, render_markdown
 from airflow_handoff.server.pages.request import (
     asked_again,
@@ -50,6 +42,14 @@ from airflow_handoff.server.pages.request.retry import Retry
 from airflow_handoff.server.pages.table import actions, corrections, index, summary
 from airflow_handoff.server.pages.table.grid import Grid
 from airflow_handoff.server.pages.task_facts import describe_task_result, read_requester_name
+from airflow_handoff.server.pages.unsent import browser_storage
+from airflow_handoff.server.pages.unsent.form_input import (
+    ConfirmationRequired,
+    FormInput,
+    collect_unsent_input,
+)
+from airflow_handoff.server.pages.unsent.table_draft import UnsentEdits
+from airflow_handoff.server.pages.unsent.unsent_input import sign_inputs
 from airflow_handoff.server.services.answers import withdrawal
 from airflow_handoff.server.services.answers.answer import AnswerService, NotSavedYet
 from airflow_handoff.server.services.answers.validation import find_restriction

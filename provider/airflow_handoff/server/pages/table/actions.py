@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from airflow_handoff.server.pages.drafts.form_input import FormInput
 from airflow_handoff.server.pages.table import bulk
+from airflow_handoff.server.pages.unsent.form_input import FormInput
 
 
 def perform_bulk_action(user_input: FormInput, *, read_only: bool) -> dict[str, Any]:

@@ -16,10 +16,10 @@ from airflow_handoff.hitl.fields.numbers import format_count, format_row_count
 from airflow_handoff.hitl.question import MAX_INPUT_BYTES
 from airflow_handoff.hitl.tables.review import MAX_REASON_CHARS, Patch, TableReview
 from airflow_handoff.server.pages import forms
-from airflow_handoff.server.pages.drafts.table_draft import UnsentEdits, create_cell_control, is_editable
 from airflow_handoff.server.pages.request.controls import Control
 from airflow_handoff.server.pages.table import rowsets
 from airflow_handoff.server.pages.table.index import TableIndex
+from airflow_handoff.server.pages.unsent.table_draft import UnsentEdits, create_cell_control, is_editable
 
 ACTIONS = ("exclude", "include", "set", "undo")
 

@@ -12,10 +12,10 @@ from airflow_handoff.hitl.masking import mask_correction
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.tables import authors
 from airflow_handoff.hitl.tables.review import Patch
-from airflow_handoff.server.pages.drafts.form_input import FormInput
 from airflow_handoff.server.pages.request.timeline import TimelineEntry
 from airflow_handoff.server.pages.table.change_groups import ChangeGroup, group_changes
 from airflow_handoff.server.pages.table.index import PatchedRows
+from airflow_handoff.server.pages.unsent.form_input import FormInput
 
 
 def describe_pending_corrections(user_input: FormInput, user: Respondent) -> dict[str, Any]:

@@ -13,17 +13,17 @@ from airflow_handoff.hitl.presentation.prose import describe_whitespace
 from airflow_handoff.hitl.tables.correction import select_compared_texts
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.server.pages import forms
-from airflow_handoff.server.pages.drafts.table_draft import (
-    MAX_CELL_BYTES,
-    UnsentEdits,
-    create_cell_control,
-    is_editable,
-)
 from airflow_handoff.server.pages.request.controls import Control
 from airflow_handoff.server.pages.table import bulk, common_values, sums, values
 from airflow_handoff.server.pages.table.index import PatchedRows, TableIndex
 from airflow_handoff.server.pages.table.paging import Paging
 from airflow_handoff.server.pages.table.selection import RowSelection
+from airflow_handoff.server.pages.unsent.table_draft import (
+    MAX_CELL_BYTES,
+    UnsentEdits,
+    create_cell_control,
+    is_editable,
+)
 
 PAGE_ROWS = 100
 #: The controls of one page and the text in them, which must fit the limit for a request body.

@@ -9,10 +9,10 @@ from airflow_handoff.hitl.fields import display
 from airflow_handoff.hitl.question import FINAL_KEY, Respondent
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.hitl.tables.sums import describe_skipped
-from airflow_handoff.server.pages.drafts.form_input import FormInput
 from airflow_handoff.server.pages.request.receipt import describe_released_rows
 from airflow_handoff.server.pages.table import bulk, change_groups, selection, sums, typos
 from airflow_handoff.server.pages.table.index import PatchedRows, TableIndex
+from airflow_handoff.server.pages.unsent.form_input import FormInput
 
 
 def build_summary(user_input: FormInput, user: Respondent) -> dict[str, Any]:

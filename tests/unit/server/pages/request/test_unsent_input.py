@@ -20,9 +20,9 @@ from airflow_handoff.hitl.fields import CANONICAL
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import FormField, Respondent
 from airflow_handoff.server.pages import forms, link
-from airflow_handoff.server.pages.drafts.table_draft import UnsentEdits
-from airflow_handoff.server.pages.drafts.unsent_input import read_unsent_input, sign_inputs
 from airflow_handoff.server.pages.request.controls import Form
+from airflow_handoff.server.pages.unsent.table_draft import UnsentEdits
+from airflow_handoff.server.pages.unsent.unsent_input import read_unsent_input, sign_inputs
 
 TEAM = (MONA, *map(Respondent.from_value, ("admin", "bob")))
 TEXT = {"type": "string"}

@@ -12,9 +12,6 @@ from typing import NamedTuple
 
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
-from airflow_handoff.server.pages.drafts.edits import Edit
-from airflow_handoff.server.pages.drafts.passwords import has_sensitive_key
-from airflow_handoff.server.pages.drafts.table_draft import UnsentEdits
 from airflow_handoff.server.pages.request.controls import (
     Control,
     Form,
@@ -22,6 +19,9 @@ from airflow_handoff.server.pages.request.controls import (
     TableControl,
     normalize_newlines,
 )
+from airflow_handoff.server.pages.unsent.edits import Edit
+from airflow_handoff.server.pages.unsent.passwords import has_sensitive_key
+from airflow_handoff.server.pages.unsent.table_draft import UnsentEdits
 
 _SIGNATURE_AUDIENCE = "inputs"
 #: The description must not make a large form exceed the limit for a request body.

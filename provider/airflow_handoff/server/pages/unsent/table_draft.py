@@ -16,12 +16,12 @@ from airflow_handoff.hitl.presentation.text import reveal_invisible
 from airflow_handoff.hitl.tables.review import Patch, TableReview
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
-from airflow_handoff.server.pages.drafts.browser_storage import BrowserDraft
-from airflow_handoff.server.pages.drafts.edits import Edit
-from airflow_handoff.server.pages.drafts.passwords import mask_cell
 from airflow_handoff.server.pages.request import controls
 from airflow_handoff.server.pages.request.controls import Control
 from airflow_handoff.server.pages.table import values
+from airflow_handoff.server.pages.unsent.browser_storage import BrowserDraft
+from airflow_handoff.server.pages.unsent.edits import Edit
+from airflow_handoff.server.pages.unsent.passwords import mask_cell
 
 Texts = list[str]
 _SIGNATURE_AUDIENCE = "draft"

@@ -18,14 +18,14 @@ from airflow_handoff.hitl.question import COMMENT, FINAL_KEY, REJECT, FormField,
 from airflow_handoff.hitl.tables.review import Patch, TableReview
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
-from airflow_handoff.server.pages.drafts.browser_storage import BrowserDraft
-from airflow_handoff.server.pages.drafts.edits import Edit
-from airflow_handoff.server.pages.drafts.passwords import has_sensitive_key, mark_passwords
-from airflow_handoff.server.pages.drafts.table_draft import DraftResult, Texts, UnsentEdits
-from airflow_handoff.server.pages.drafts.unsent_input import UnsentInput, read_field_edits, read_unsent_input
 from airflow_handoff.server.pages.localization import read_submitted_formats
 from airflow_handoff.server.pages.request.controls import Form, TableControl
 from airflow_handoff.server.pages.table import index, selection
+from airflow_handoff.server.pages.unsent.browser_storage import BrowserDraft
+from airflow_handoff.server.pages.unsent.edits import Edit
+from airflow_handoff.server.pages.unsent.passwords import has_sensitive_key, mark_passwords
+from airflow_handoff.server.pages.unsent.table_draft import DraftResult, Texts, UnsentEdits
+from airflow_handoff.server.pages.unsent.unsent_input import UnsentInput, read_field_edits, read_unsent_input
 from airflow_handoff.server.services.answers.shown_question import ShownQuestion
 from airflow_handoff.server.services.answers.validation import (
     Submission,
