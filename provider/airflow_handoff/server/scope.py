@@ -1,4 +1,4 @@
-"""Keys under which the middleware passes data to Handoff's endpoints in the ASGI scope."""
+"""What the middleware and Handoff's endpoints share about a request, such as keys of its ASGI scope."""
 
 #: Scope key that marks an internal call as already validated, so that the middleware passes it through.
 VALIDATED_KEY = "airflow_handoff.validated"
@@ -8,3 +8,8 @@ AIRFLOW_CLIENT_KEY = "airflow_handoff.airflow"
 HIDDEN_QUERY_KEY = "airflow_handoff.query"
 #: The cookie that holds the page to return to after a login.
 RETURN_COOKIE = "handoff_return"
+
+
+def is_link_route(path: str) -> bool:
+    """Return whether a signed link instead of a login authorizes a path, which may have Airflow's prefix."""
+    return path.rstrip("/").endswith(("/handoff/link", "/handoff/link/file"))

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow.routes import START_CHECK_PROBE
 from airflow_handoff._schema.keys import CALLS, XCom
-from airflow_handoff.server.scope import AIRFLOW_CLIENT_KEY, HIDDEN_QUERY_KEY, VALIDATED_KEY
+from airflow_handoff.server.scope import AIRFLOW_CLIENT_KEY, HIDDEN_QUERY_KEY, VALIDATED_KEY, is_link_route
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -72,7 +72,7 @@ class HandoffMiddleware:
         if path.startswith("/execution/"):
             await self._route_execution_api(path, scope, receive, send)
         elif path.startswith("/handoff/"):
-            if path.rstrip("/") in ("/handoff/link", "/handoff/link/file"):
+            if is_link_route(path):
                 # Modify the server's own scope, so that the token does not appear in access logs.
                 scope[HIDDEN_QUERY_KEY] = scope.get("query_string", b"")
                 scope["query_string"] = b""

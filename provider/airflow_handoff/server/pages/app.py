@@ -39,7 +39,7 @@ from airflow_handoff.server.pages.inbox.list_query import read_position
 from airflow_handoff.server.pages.localization import read_browser_formats
 from airflow_handoff.server.pages.request import changes, downloads, media, receipt, view
 from airflow_handoff.server.pages.unsent import browser_storage, form_input
-from airflow_handoff.server.scope import RETURN_COOKIE
+from airflow_handoff.server.scope import RETURN_COOKIE, is_link_route
 from airflow_handoff.server.services.answers import withdrawal
 from airflow_handoff.server.services.answers.answer import AnswerService
 from airflow_handoff.server.services.answers.validation import Submission
@@ -341,7 +341,7 @@ def _render_message(request: Request, status: int, text: str, **content: Any) ->
 
 
 def _handle_api_error(request: Request, error: Any) -> Response:
-    by_link = request.url.path.endswith(("/link", "/link/file"))
+    by_link = is_link_route(request.url.path)
     stored_request = None
     current_url = None
     if isinstance(error, link.OutdatedLink) and error.record:
@@ -369,7 +369,7 @@ def _offer_login(request: Request, form_data: forms.FormData) -> Response:
 
 
 async def _handle_http_error(request: Request, error: Any) -> Response:
-    if error.status_code in (401, 403) and not request.url.path.endswith("/link"):
+    if error.status_code in (401, 403) and not is_link_route(request.url.path):
         # There is no login, or it has expired.
         if request.method in ("GET", "HEAD"):
             return _redirect_to_login(request)

@@ -9,6 +9,7 @@ from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.html import render_page
 from airflow_handoff.server.pages.unsent.form_input import collect_unsent_input
 from airflow_handoff.server.pages.unsent.unsent_input import UnsentInput
+from airflow_handoff.server.scope import is_link_route
 from airflow_handoff.server.services.request import StoredRequest
 
 
@@ -30,7 +31,7 @@ def render_unexpected_error(request: Request, error: Exception) -> Response:
         f"This page cannot be shown because {cause}. Ask your Airflow administrator to run “handoff doctor” "
         "and to check the API server's log."
     )
-    by_link = request.url.path.endswith("/link")
+    by_link = is_link_route(request.url.path)
     return render_page(
         request,
         "message.html",

@@ -26,6 +26,7 @@ from airflow_handoff.server.pages.localization import (
     read_browser_formats,
 )
 from airflow_handoff.server.pages.run_names import format_run_name
+from airflow_handoff.server.scope import is_link_route
 
 #: Nothing from other hosts, no inline scripts, and no frames outside of Airflow.
 CONTENT_SECURITY_POLICY = (
@@ -108,10 +109,11 @@ class SecurityHeaders:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Handle an ASGI connection."""
-        is_link_page = scope["path"].endswith("/link")
+        is_file = scope["path"].endswith("/file")  # The page of a signed link shows its files in frames.
+        is_link_page = is_link_route(scope["path"]) and not is_file
         ancestors = "'none'" if is_link_page else "'self'"
         # The viewers that browsers put around a PDF or an image have inline styles.
-        styles = "'self' 'unsafe-inline'" if scope["path"].endswith("/file") else "'self'"
+        styles = "'self' 'unsafe-inline'" if is_file else "'self'"
         is_static = "/static/" in scope["path"]
         headers = {
             "content-security-policy": CONTENT_SECURITY_POLICY.format(ancestors=ancestors, styles=styles),
