@@ -118,7 +118,8 @@ def load_dags(path: Path) -> dict[str, DAG]:
     if not path.is_file():
         raise DagFileUnreadable(f"{path} is not a file. Pass the path of a Dag file.")
     dags, failures = dagfiles.import_dags([path])
-    for failure in failures:
+    if failures:
+        failure = failures[0]
         line = f"line {failure.line}: " if failure.line else ""
         raise DagFileUnreadable(f"{path} cannot be imported: {line}{failure.cause}")
     if not dags:

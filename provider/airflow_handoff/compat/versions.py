@@ -90,8 +90,6 @@ HAS_TASK_STATE_STORE = _VERSION >= (3, 3)
 HAS_SAFE_SKIP = _VERSION >= (3, 2)
 #: The scheduler waits for the reschedule date of every task, not only of sensors (3.2 and later).
 HAS_RESCHEDULE_FOR_ALL_TASKS = _VERSION >= (3, 2)
-#: A provider can add commands to the ``airflow`` command line (3.2 and later).
-HAS_PROVIDER_CLI = _VERSION >= (3, 2)
 #: A resumed task gets its ``next_kwargs`` as the worker sent them (3.2 and later).
 HAS_RAW_NEXT_KWARGS = _VERSION >= (3, 2)
 #: The XCom serializer is part of the Task SDK (3.2 and later).

@@ -155,9 +155,16 @@ def _select_masked_fields(result: ShownResult, shown_json: str | None) -> dict[s
 
 def mask_passwords(value: Any, schema: Mapping[str, Any]) -> Any:
     """Mask the parts of a JSON value that have the format ``password``."""
-    if '"password"' not in json.dumps(schema, default=str):
+    if not has_password_format(schema):
         return value
     return _mask_password_parts(value, [schema], root=schema)
+
+
+def has_password_format(schema: object) -> bool:
+    """Return whether any part of a JSON Schema has the format ``password``."""
+    if isinstance(schema, Mapping):
+        return schema.get("format") == "password" or any(map(has_password_format, schema.values()))
+    return isinstance(schema, list | tuple) and any(map(has_password_format, schema))
 
 
 def _mask_password_parts(value: Any, schemas: Sequence[Any], root: Mapping[str, Any]) -> Any:

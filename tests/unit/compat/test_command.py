@@ -5,10 +5,10 @@ from __future__ import annotations
 import subprocess
 import sys
 
+import airflow
 import pytest
 
 from airflow_handoff import __version__
-from airflow_handoff.compat.versions import HAS_PROVIDER_CLI
 
 #: Airflow starts slowly, so older versions run only the last case.
 CASES = (
@@ -19,7 +19,9 @@ CASES = (
 )
 
 
-@pytest.mark.skipif(not HAS_PROVIDER_CLI, reason="Airflow 3.1 takes no commands from providers")
+@pytest.mark.skipif(
+    airflow.__version__.startswith("3.1."), reason="Airflow 3.1 takes no commands from providers"
+)
 @pytest.mark.parametrize(
     ("arguments", "shown"), [*(pytest.param(*case, marks=pytest.mark.full) for case in CASES[:-1]), CASES[-1]]
 )

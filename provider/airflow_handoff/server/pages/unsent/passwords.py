@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Callable, Sequence
 
 from airflow_handoff.compat import secrets
 from airflow_handoff.compat.masking import MASK
+from airflow_handoff.hitl.masking import has_password_format
 from airflow_handoff.server.pages.request.controls import Control, Form, GroupControl, TableControl
 from airflow_handoff.server.services.request import StoredRequest
 
@@ -35,9 +35,7 @@ def _mark_control(control: Control, is_sensitive: Callable[[str], bool], *, has_
 
 def _has_password(control: Control) -> bool:
     """Return whether any part of a control's value is a password. One input can hold a list or JSON."""
-    if '"format": "password"' in json.dumps(control.kind.schema, default=str):
-        return True
-    return has_sensitive_key(control.texts)
+    return has_password_format(control.kind.schema) or has_sensitive_key(control.texts)
 
 
 def has_sensitive_key(texts: Sequence[str]) -> bool:
