@@ -43,10 +43,10 @@ class FakeApi:
     #: The ``mapped_length`` of each XCom that was pushed, whether or not it was accepted.
     lengths: list[int | None] = field(default_factory=list)
     conf: dict[str, Any] = field(default_factory=dict)
-    #: The plugin's response for ``execution_timeout``, or None if it is not installed.
+    #: The task's ``execution_timeout`` and then its ignored options, or None if the plugin is not installed.
     limit: list[float | None] | None = field(default_factory=lambda: [None])
     #: The tasks that expand over the result, or None for a plugin before 0.7.
-    mapped_dependents: list[str] | None = None
+    mapped_dependents: list[str] | None = field(default_factory=list)
     #: The values of all state stores, by key.
     state: dict[str, Any] = field(default_factory=dict)
     refuse: dict[str, tuple[int, Any]] = field(default_factory=dict)
@@ -85,8 +85,13 @@ class FakeApi:
             return httpx.Response(422, json={"detail": "task_outlets: a list was expected"})
         if path.startswith("/store/"):
             return self._access_state(request, body)
-        if path.endswith("/handoff_task_details") and self.mapped_dependents is not None:
-            details = {"timeout_seconds": None, "ignored": [], "mapped_dependents": self.mapped_dependents}
+        if path.endswith("/handoff_task_details") and self.limit and self.mapped_dependents is not None:
+            timeout, *ignored = self.limit
+            details = {
+                "timeout_seconds": timeout,
+                "ignored": ignored,
+                "mapped_dependents": self.mapped_dependents,
+            }
             return httpx.Response(200, json={"key": "handoff_task_details", "value": details})
         return self._resource(request, path, body)
 

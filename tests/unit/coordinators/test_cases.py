@@ -495,6 +495,13 @@ def test_deadline(stage: Any, retry: bool) -> None:
     assert any("execution_timeout of 0.7 s" in line for line in result.lines("error"))
 
 
+def test_timeout_from_an_api_server_before_0_7(stage: Any) -> None:
+    """It has only the call for the timeout."""
+    stage.api.limit = [0.5]
+    stage.api.mapped_dependents = None
+    assert "execution_timeout of 0.5 s" in stage.script("time.sleep(600)", kill_grace=0.5).text
+
+
 def test_deadline_of_the_bundle(stage: Any) -> None:
     """The bundle's timeout overrides the coordinator's."""
     result = stage.script("time.sleep(600)", execution_timeout=300, launch={"execution_timeout": 0.5})
@@ -524,7 +531,7 @@ def test_unenforced_stub_limits(stage: Any, limit: Any, reported: list[str]) -> 
     """The program continues, and the log lists unknown or ignored limits."""
     stage.api.limit = limit
     asked = threading.Event()
-    stage.api.on_call = lambda method, path: path.endswith("_timeout") and asked.set()
+    stage.api.on_call = lambda method, path: path.endswith("_task_details") and asked.set()
     flag = stage.folder / "asked"
     threading.Thread(target=lambda: asked.wait(60) and flag.touch()).start()
     result = stage.script(f"while not os.path.exists({str(flag)!r}): time.sleep(0.05)\nsucceed()")

@@ -85,10 +85,11 @@ class AskingRun:
     def retry(self, records_calls=True):
         """Start the next try, by default with an API server that knows which call each answer was for."""
         self.driver.try_number += 1
-        self.supervisor.xcoms["settle", -1, f"{Call.ANSWERS}0"] = list(self.saved_answers)
         if records_calls:
             events = [
                 answer | call for answer, call in zip(self.saved_answers, self.saved_calls, strict=True)
             ]
             self.supervisor.xcoms["settle", -1, f"{Call.PAST_EVENTS}0"] = {"events": events}
+        else:
+            self.supervisor.xcoms["settle", -1, f"{Call.ANSWERS}0"] = list(self.saved_answers)
         self.outcome = self.driver.start(self.task)

@@ -9,6 +9,7 @@ from typing import Any
 import pydantic
 import pytest
 from airflow.sdk import DAG
+from airflow.sdk import task as task_decorator
 from dev.harness import RUN_ID, SUSPENDED, Driver, build_event
 
 from airflow_handoff.exceptions import InvalidQuestion
@@ -74,6 +75,19 @@ def test_a_fatal_result(driver: Driver, on_fatal: Any, state: str) -> None:
     if on_fatal == "fail":
         assert isinstance(ended.error, CallbackFailed)
         assert "lost" in str(ended.error)
+
+
+@pytest.mark.parametrize(("option", "expected"), [("Approve", "lost"), ("Reject", None)])
+def test_a_rejected_payload_publishes_no_keys(driver: Driver, option: str, expected: str | None) -> None:
+    """A task with another trigger rule may still run."""
+    with DAG("d"):
+        callback_task = ExternalCallbackOperator(
+            task_id="paid", on_fatal="hitl_escalate", escalate_to=["ada"]
+        )
+        task_decorator(task_id="use")(lambda reason: None)(callback_task.output["reason"])
+    asked = driver.resume(callback_task, driver.start(callback_task), posted("fatal", {"reason": "lost"}))
+    driver.resume(callback_task, asked, build_event(option))
+    assert driver.supervisor.xcom("paid", "reason") == expected
 
 
 def test_user_decides_on_a_fatal_result(driver: Driver) -> None:

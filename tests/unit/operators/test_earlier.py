@@ -28,7 +28,9 @@ def put_off(driver: Driver, suspended: Outcome, *given: dict[str, Any], name: st
     assert suspended.state == SUSPENDED, suspended.error
     common = {"respondent": ADA, "responded_at": WHEN.isoformat(), "digest": suspended.handoff["digest"]}
     driver.rescheduled = 1
-    driver.supervisor.xcoms[name, -1, "handoff_votes_after_try_0"] = [{**common, **one} for one in given]
+    driver.supervisor.xcoms[name, -1, "handoff_past_events_after_try_0"] = {
+        "events": [{**common, **one} for one in given]
+    }
 
 
 def test_answer_without_a_policy_is_recovered(driver: Driver) -> None:

@@ -460,7 +460,7 @@ def test_votes_of_an_earlier_attempt_are_recovered(driver: Driver) -> None:
     first = vote(driver, task, driver.start(task), ADA)
     kept = {**asked(first)["votes"][0], "level": 0}
     driver.try_number = 2
-    driver.supervisor.xcoms["ask", -1, "handoff_votes_after_try_0"] = [kept]
+    driver.supervisor.xcoms["ask", -1, "handoff_past_events_after_try_0"] = {"events": [kept]}
     suspended = driver.start(task)
     assert [item["respondent"]["name"] for item in asked(suspended)["votes"]] == ["ada"]
     assert vote(driver, task, suspended, BOB).state == "success"
@@ -471,7 +471,7 @@ def test_votes_are_recovered_after_a_reschedule(driver: Driver) -> None:
     task = ask(required_approvals=2)
     kept = asked(vote(driver, task, driver.start(task), ADA))["votes"]
     driver.rescheduled = 1
-    driver.supervisor.xcoms["ask", -1, "handoff_votes_after_try_0"] = kept
+    driver.supervisor.xcoms["ask", -1, "handoff_past_events_after_try_0"] = {"events": kept}
     suspended = driver.start(task)
     assert [item["respondent"]["name"] for item in asked(suspended)["votes"]] == ["ada"]
     assert vote(driver, task, suspended, BOB).state == "success"
@@ -484,7 +484,7 @@ def test_votes_are_recovered_after_the_group_grows(driver: Driver) -> None:
     suspended = vote(driver, task, driver.start(task), ADA)
     kept = {**asked(suspended)["votes"][0], "digest": suspended.handoff["digest"]}
     driver.try_number = 2
-    driver.supervisor.xcoms["ask", -1, "handoff_votes_after_try_0"] = [kept]
+    driver.supervisor.xcoms["ask", -1, "handoff_past_events_after_try_0"] = {"events": [kept]}
     people["group:ops"] = THREE
     assert vote(driver, task, driver.start(task), CLEO).state == "success"
 
@@ -502,7 +502,7 @@ def test_recovered_decision_reaches_a_subclass(driver: Driver) -> None:
         )
     driver.try_number = 2
     answer = {"chosen_options": ["Approve"], "respondent": ADA}
-    driver.supervisor.xcoms["ask", -1, "handoff_votes_after_try_0"] = [answer]
+    driver.supervisor.xcoms["ask", -1, "handoff_past_events_after_try_0"] = {"events": [answer]}
     assert str(driver.start(task).error) == "ada is above the limit"
 
 
@@ -512,7 +512,7 @@ def test_decision_of_an_earlier_attempt_is_recovered(driver: Driver) -> None:
     votes = asked(vote(driver, task, driver.start(task), ADA))["votes"]
     votes.append({**votes[0], "respondent": BOB})
     driver.try_number = 2
-    driver.supervisor.xcoms["ask", -1, "handoff_votes_after_try_0"] = votes
+    driver.supervisor.xcoms["ask", -1, "handoff_past_events_after_try_0"] = {"events": votes}
     rows = len(driver.supervisor.list_messages("CreateHITLDetailPayload"))
     assert driver.start(task).state == "success"
     assert len(driver.supervisor.list_messages("CreateHITLDetailPayload")) == rows

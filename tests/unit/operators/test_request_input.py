@@ -125,7 +125,7 @@ def test_a_retry_keeps_the_answers(driver: Driver) -> None:
     answer = {"chosen_options": ["a"], "respondent": ADA, "responded_at": WHEN.isoformat(), "stands": True}
     answer["digest"] = driver.start(here).handoff["digest"]
     # Simulate the plugin's responses.
-    driver.supervisor.xcoms["talk", -1, "handoff_votes_after_try_0"] = [answer]
+    driver.supervisor.xcoms["talk", -1, "handoff_past_events_after_try_0"] = {"events": [answer]}
     if done := driver.supervisor.xcom("talk", "handoff_once"):  # Airflow 3.3+ uses the task state store.
         driver.supervisor.xcoms["talk", -1, "handoff_done_after_try_0"] = [done]
     driver.try_number = 2

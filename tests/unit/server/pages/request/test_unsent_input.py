@@ -16,13 +16,17 @@ from dev import rows
 from tests.unit.server.pages.forms import form_of, send
 from tests.unit.server.pages.request.test_pages import EVIL, MONA, _keys, address, linked, token_of  # noqa: F401
 
+from airflow_handoff._store import records
 from airflow_handoff.hitl.fields import CANONICAL
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import FormField, Respondent
 from airflow_handoff.server.pages import forms, link
 from airflow_handoff.server.pages.request.controls import Form
+from airflow_handoff.server.pages.unsent.browser_storage import BrowserDraft
+from airflow_handoff.server.pages.unsent.form_input import FormInput
 from airflow_handoff.server.pages.unsent.table_draft import UnsentEdits
 from airflow_handoff.server.pages.unsent.unsent_input import read_unsent_input, sign_inputs
+from airflow_handoff.server.services.request import StoredRequest
 
 TEAM = (MONA, *map(Respondent.from_value, ("admin", "bob")))
 TEXT = {"type": "string"}
@@ -136,6 +140,19 @@ async def test_going_back_to_a_closed_request_explains_the_input(api, dag_id, mo
     await cause_refusal("finished", api, dag_id, monkeypatch)
     response = await send(api, address(dag_id), form_of(page) | {"field-0": LETTER, "go": "back"})
     assert (read_boxes(response), 'id="notice"' in response.text) == ([LETTER], True)
+
+
+@pytest.mark.asyncio
+async def test_an_outdated_browser_copy_repeats_no_password(api, dag_id):
+    rows.add_task(dag_id, "run", "gate", asked=build_question())
+    request = StoredRequest.from_record(records.read_request(dag_id, "run", "gate", -1))
+    fields = {name: [text] for name, text in TYPED.items() if name.startswith("field-")}
+    fields |= {"field-0": ["Dear Zoë"], "field-9": ["hunter-removed"]}
+    copy = BrowserDraft(owner="mona", ti_id="an earlier attempt", digest="earlier", fields=fields)
+    user_input = FormInput.from_browser_draft(request, copy, shows_typed_secrets=False)
+    reported = str([user_input.conflicts, user_input.lost_texts])
+    assert "Dear Zoë" in reported
+    assert "hunter" not in reported
 
 
 def test_an_expired_table_offers_its_cells_without_masked_ones(monkeypatch):

@@ -398,10 +398,10 @@ async def test_restarted_task_uses_recovered_answer(api, dag_id):
     rows.add_task(dag_id, "run", "gate", asked=Question.model_validate(suspended["question"]), kind="hitl")
     taken = await api.patch(dag_id, "gate", ["b"], {"n": 4, "comment": "fine"}, user="alice")
     assert taken.status_code == 200, taken.text
-    found = returned(dag_id)
+    found = past_events.describe_past_events(records.read_request(dag_id, "run", "gate", -1), after_try=0)
     with mock_supervisor() as driver:
         driver.rescheduled = 1
-        driver.supervisor.xcoms["gate", -1, "handoff_votes_after_try_0"] = found
+        driver.supervisor.xcoms["gate", -1, "handoff_past_events_after_try_0"] = found
         done = driver.start(gate)
         result = driver.supervisor.xcom("gate")
     assert done.state == "success", done.error
@@ -441,7 +441,7 @@ async def test_recovery_requires_task_token(api, dag_id, version):
     ask(dag_id, ALICE, BOB, required_approvals=2)
     await api.approve(dag_id, "gate", user="alice", comment="fine")
     inner = execution.create_task_execution_api_app()
-    path = f"/execution/xcoms/{dag_id}/run/gate/handoff_votes_after_try_0"
+    path = f"/execution/xcoms/{dag_id}/run/gate/handoff_past_events_after_try_0"
     transport = httpx.ASGITransport(HandoffMiddleware(Starlette(routes=[Mount("/execution", inner)])))
     own = records.read_request(dag_id, "run", "gate", -1)
     async with (
