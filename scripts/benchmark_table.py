@@ -122,6 +122,22 @@ def render_inbox_rows(results: Any) -> Iterator[str]:
     yield render_row(name, results["airflow"], "s", slowest, target=f"<= {results['bar_seconds']}")
 
 
+def render_files_rows(results: Any) -> Iterator[str]:
+    """Yield the rows for attachments in S3."""
+    airflow = results["airflow"]
+    for size, stored in results["bytes_per_scan"].items():
+        name = f"A scan of {int(size) // 1000:,} KB: its rows in the database"
+        peer = ("without `files_path`", stored["database"] / 1000)
+        yield render_row(name, airflow, "KB", stored["store"] / 1000, peer)
+    frozen = results["frozen"]
+    name = "Slowest unrelated call while 50 pages load from a frozen store"
+    yield render_row(name, airflow, "s", frozen["scans"], ("no attachments", frozen["plain"]))
+    delay = frozen["scans"] - frozen["plain"]
+    yield render_row("The difference between these two", airflow, "s", delay, target="<= 5")
+    name = "Failed downloads out of 30 at once, from a store that takes 0.5 s"
+    yield render_row(name, airflow, "", results["slow"]["failed"], target="<= 0")
+
+
 def render_table_page_rows(results: Any) -> Iterator[str]:
     """Yield the rows for a filtered page of a table."""
     peer = ("plain request", results["filtered"]["plain"])
@@ -307,6 +323,7 @@ def render_table() -> str:
         "answers": render_answers_rows,
         "hitl": render_hitl_rows,
         "inbox": render_inbox_rows,
+        "files": render_files_rows,
         "table_page": render_table_page_rows,
         "table_release": render_table_release_rows,
         "check": render_check_rows,
