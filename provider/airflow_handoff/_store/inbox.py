@@ -49,6 +49,7 @@ from airflow_handoff._store.sql import (
     match_exactly,
     match_json_substring,
     match_substring,
+    open_read_session,
     select_json_as_text,
     sort_query,
 )
@@ -224,7 +225,9 @@ def read_keys(
     sort_columns = _build_sort_columns(order)
     if not active:
         sort_columns = (_rank_by_progress(), *sort_columns)
-    return [RequestKey._make(row) for row in fetch_rows(sort_query(query, *sort_columns))]
+    with open_read_session() as session:
+        # Holding all rows as well as their keys would cause more full garbage collections.
+        return [RequestKey._make(row) for row in session.execute(sort_query(query, *sort_columns))]
 
 
 def sample_suspended_ids(size: int, voter_id: str) -> list[str]:
