@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from airflow_handoff.compat.structure import MappedOperator
-from airflow_handoff.hitl.question import FormField
+from airflow_handoff.hitl.question_parts import FormField
 
 if TYPE_CHECKING:
     from airflow_handoff.compat.structure import Operator

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import multiprocessing
 import sys
 
 _CONTAINER_PER_TASK = ("KubernetesExecutor", "AwsEcsExecutor", "AwsBatchExecutor")
@@ -20,9 +19,12 @@ def starts_containers() -> bool:
 
 def is_scheduler_with_local_executor() -> bool:
     """Return whether this process is a scheduler that starts LocalExecutor's workers."""
+    if sys.argv[1:2] != ["scheduler"] or "LocalExecutor" not in _read_executor_setting():
+        return False
+    import multiprocessing  # Every Airflow process calls this, and most have not imported it.
+
     # Those workers and their tasks have the same arguments. If they are not forked, they load plugins again.
-    is_scheduler = sys.argv[1:2] == ["scheduler"] and multiprocessing.parent_process() is None
-    return is_scheduler and "LocalExecutor" in _read_executor_setting()
+    return multiprocessing.parent_process() is None
 
 
 def _read_executor_setting() -> str:
