@@ -226,6 +226,7 @@ class Database(BaseModel):
     password: SecretStr
 
 
+@published
 class Job(BaseModel):
     """Has secrets in each kind of default."""
 

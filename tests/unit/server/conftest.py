@@ -14,6 +14,7 @@ import pytest
 pytest.importorskip("airflow.models.hitl", reason="needs Airflow")
 
 import httpx
+import uuid6
 from airflow import settings
 
 ROOT_PATH = "/airflow/prod"
@@ -195,3 +196,9 @@ def dag_id(request: pytest.FixtureRequest, api: Api) -> str:
     rows.add_dag(name)
     rows.add_run(name, "run")
     return name
+
+
+@pytest.fixture(autouse=True)
+def _current_ids(monkeypatch: pytest.MonkeyPatch) -> None:
+    """An attempt's ID has its time, and never decreases, even after a test has traveled to the future."""
+    monkeypatch.setattr(uuid6, "_last_v7_timestamp", None)
