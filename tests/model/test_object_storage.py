@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 import zipfile
+from datetime import timedelta
 from random import Random
 
 import pytest
@@ -19,6 +20,7 @@ from tests.model.reviews import Review, link
 from airflow_handoff._request import object_uploads
 from airflow_handoff._store import objects
 from airflow_handoff.decorators import Question, ask
+from airflow_handoff.operators.hitl import HITLOperator
 from airflow_handoff.server.services import object_reads
 from airflow_handoff.server.services.answers.answer import AnswerService
 
@@ -221,6 +223,32 @@ def test_an_approval_can_be_rejected_during_an_outage(airflow, store):
     store.is_down = True
     assert run.send("ada", "Reject").status_code == 200
     assert run.state("pay") == "skipped"
+
+
+@pytest.mark.parametrize(("has_tried", "state"), [(True, "failed"), (False, "success")])
+def test_a_timeout_does_not_override_an_answer_that_an_outage_refused(airflow, store, has_tried, state):
+    question = {"subject": "Pay?", "options": ["Yes", "No"], "attachments": {"scan.jpg": SCAN}}
+    timeout = {"defaults": "Yes", "response_timeout": timedelta(minutes=10)}
+    run = Payments(airflow, lambda: HITLOperator(task_id="review", **question, **timeout))
+    store.is_down = True
+    if has_tried:
+        run.answer("review", "No", status=503)
+    airflow.clock.shift(timedelta(minutes=11))
+    airflow.advance(run.dag_id)
+    assert run.state("review") == state
+
+
+def test_a_page_suggests_a_rejection_only_for_a_loss_and_if_it_has_that_option(airflow, store):
+    arguments = {"subject": "Pay?", "options": ["Yes", "No"], "attachments": {"scan.jpg": SCAN}}
+    run = Payments(airflow, lambda: HITLOperator(task_id="review", **arguments))
+    approval = review_scan(airflow)
+    for path in store.list_files():
+        path.unlink()
+    page = airflow.call("ada", "GET", f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=review")
+    assert "this request cannot be answered" in page.text
+    assert "can only be rejected" in approval.open("ada").text
+    store.is_down = True
+    assert "this request cannot be approved" in approval.open("ada").text
 
 
 def test_a_backup_has_the_scan_of_an_unanswered_request_of_a_deleted_dag(airflow, store, cli, tmp_path):
