@@ -13,6 +13,9 @@ STANDARD = "standard"
 HEADLINES = (
     "A plain approval and the next task",
     "Eight such pairs in one run",
+    "One such pair on Celery, with preloading",
+    "One such pair on Celery, without preloading",
+    "`@task.approval` and the next task",
     "Parsing a Dag file with one approval",
     "Answer to downstream start, new request | 3.4",
     "Answer to completion, 200 tasks | 3.1",
@@ -22,6 +25,7 @@ HEADLINES = (
     "Two approvals of 10,000 rows (frame)",
     "XLSX export of 100,002 rows: CPU time",
     "History search of 50,000 requests, all dates: CPU time",
+    "A Go stub task in a Dag of 1,000 tasks",
     "Launch to first request",
     "Parsing a Dag that does not use Handoff",
     "Invariant violations",
@@ -53,18 +57,28 @@ def render_row(
 
 
 def render_approval_rows(results: Any) -> Iterator[str]:
-    """Yield the rows for the CPU time of a plain approval."""
+    """Yield the rows for the CPU time of an approval."""
     airflow = results["airflow"]
-    runs = results["runs"]
-    name = "A plain approval and the next task: CPU time"
-    peer = (STANDARD, runs["standard"]["total"])
-    yield render_row(name, airflow, "s", runs["handoff"]["total"], peer, "<= 1.3")
-    eight = results["runs_of_eight"]
-    name = "Eight such pairs in one run: CPU time"
-    yield render_row(name, airflow, "s", eight["handoff"]["total"], (STANDARD, eight["standard"]["total"]))
-    parsing = results["parsing"]
-    name = "Parsing a Dag file with one approval: CPU time"
-    yield render_row(name, airflow, "ms", parsing["handoff"], (STANDARD, parsing["standard"]))
+    for key, name, target in (
+        ("runs", "A plain approval and the next task", "<= 1.15"),
+        ("runs_of_eight", "Eight such pairs in one run", ""),
+        ("celery", "One such pair on Celery, with preloading", ""),
+        ("celery_without_preloading", "One such pair on Celery, without preloading", ""),
+        ("runs_with_result", "`@task.approval` and the next task", "<= 1.0"),
+    ):
+        seconds, peer = results[key]["handoff"]["total"], (STANDARD, results[key]["standard"]["total"])
+        yield render_row(f"{name}: CPU time", airflow, "s", seconds, peer, target)
+    for key, name in (("parsing", "one approval"), ("parsing_result", "`@task.approval`")):
+        milliseconds, peer = results[key]["handoff"], (STANDARD, results[key]["standard"])
+        yield render_row(f"Parsing a Dag file with {name}: CPU time", airflow, "ms", milliseconds, peer)
+
+
+def render_stub_task_rows(results: Any) -> Iterator[str]:
+    """Yield the rows for the CPU time of a whole stub task."""
+    for size, seconds in results["sizes"].items():
+        name = f"A Go stub task in a Dag of {int(size):,} tasks: CPU time"
+        peer = ("Airflow", seconds["airflow"]["total"])
+        yield render_row(name, results["airflow"], "s", seconds["handoff"]["total"], peer, "<= 1.15")
 
 
 def render_answers_rows(result: Any) -> Iterator[str]:
@@ -330,6 +344,7 @@ def render_table() -> str:
         "export": render_export_rows,
         "scale": render_scale_rows,
         "language": render_language_rows,
+        "stub_task": render_stub_task_rows,
         "sdks": render_sdks_rows,
         "native_dags": render_native_dags_rows,
         "taskflow": render_taskflow_rows,
