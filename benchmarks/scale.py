@@ -28,7 +28,9 @@ ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
 from benchmarks.aged_database import add_runs, count_answers  # noqa: E402
+from benchmarks.backlog import AIRFLOW_LIST, measure_backlog  # noqa: E402
 from benchmarks.common import describe_machine, measure_cpu_seconds, save_results  # noqa: E402
+from dev.history import connect  # noqa: E402
 from dev.services import Postgres  # noqa: E402
 from dev.stack import Stack  # noqa: E402
 
@@ -48,7 +50,7 @@ PAGES = {
     "history": "/handoff/history",
     "search": "/handoff/history?text=supplier",
     "search_all": "/handoff/history?text=supplier&since=",
-    "airflow": f"{_AIRFLOW}false&order_by=created_at",
+    "airflow": AIRFLOW_LIST,
     "airflow_history": f"{_AIRFLOW}true&order_by=-responded_at",
     "airflow_search": f"{_AIRFLOW}true&order_by=-responded_at&body_search=supplier",
 }
@@ -179,7 +181,12 @@ def main() -> None:
     with (
         Postgres() as database,
         Stack(
-            "3.4", dags, database=(url := database.create("airflow")), dag_files=["scale.py"], verbose=print
+            "3.4",
+            dags,
+            database=(url := database.create("airflow")),
+            dag_files=["scale.py"],
+            plugins_folder=ROOT / "benchmarks" / "scale_plugins",
+            verbose=print,
         ) as stack,
     ):
         seed_requests(stack)
@@ -196,6 +203,10 @@ def main() -> None:
             rows = {"pending": size + 3, "audit": count_answers(url)}
             results["sizes"][size] = {**server.measure_lists(rows), "answers": rows["audit"]}
             print(results["sizes"][size], flush=True)
+            if size == PENDING[0]:
+                with connect(url) as db:
+                    results["backlog"] = measure_backlog(stack, db, server.pids)
+                print(results["backlog"], flush=True)
     save_results("scale", results)
 
 

@@ -216,8 +216,31 @@ def render_export_rows(results: Any) -> Iterator[str]:
         yield render_row("The same for two words that match one request", airflow, "s", seconds, peer, target)
 
 
+def render_backlog_rows(results: Any) -> Iterator[str]:
+    """Yield the rows for a user who works through 5,000 pending requests."""
+    rows = {
+        "inbox": ("Inbox", "airflow", "Airflow's list", "<= 1.25"),
+        "inbox_after_votes": (
+            "Inbox after 2,000 own votes",
+            "airflow_after_votes",
+            "Airflow's list",
+            "<= 1.0",
+        ),
+        "step": ("Review step", "step_small", "50 pending", "<= 2.3"),
+        "one_dag_step": ("Review step in one Dag", "one_dag_step_small", "50 pending", "<= 2.3"),
+    }
+    for key, (name, peer, peer_name, target) in rows.items():
+        titles = {
+            "total": f"{name}: CPU time, 5,000 pending",
+            "without_full_collections": "The same without full garbage collections",
+        }
+        for kind, title in titles.items():
+            yield render_row(title, "3.4", "s", results[kind][key], (peer_name, results[kind][peer]), target)
+
+
 def render_scale_rows(results: Any) -> Iterator[str]:
     """Yield the rows for a large database."""
+    yield from render_backlog_rows(results["backlog"])
     lists = {
         "inbox": ("Inbox", "airflow", "Airflow's list"),
         "first_page": ("First page of `handoff pending`", "inbox", "inbox"),
@@ -226,6 +249,8 @@ def render_scale_rows(results: Any) -> Iterator[str]:
     for size, result in results["sizes"].items():
         suffix = f", {int(size):,} pending"
         for key, (name, peer, peer_name) in lists.items():
+            if (key, size) == ("inbox", "5000"):  # The backlog has this row.
+                continue
             yield render_row(f"{name}: CPU time{suffix}", "3.4", "s", result[key], (peer_name, result[peer]))
         yield render_row(f"All of `handoff pending`: CPU time{suffix}", "3.4", "s", result["pending"])
         yield render_row(
