@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from airflow_handoff.compat.structure import MappedOperator
+from airflow_handoff.compat.structure import MappedOperator, list_expand_inputs
 from airflow_handoff.hitl.question_parts import FormField
 
 if TYPE_CHECKING:
@@ -29,7 +29,10 @@ def find_pulled_keys(task: Operator) -> set[str]:
     if not task.downstream_task_ids:  # The task may not belong to a Dag.
         return set()
     readers = task.get_flat_relatives(upstream=False)
-    fields = [(_list_template_values(reader), _list_form_defaults(reader)) for reader in readers]
+    fields = [
+        (_list_template_values(reader), _list_expanded_values(reader), _list_form_defaults(reader))
+        for reader in readers
+    ]
     calls = {call for text in _iter_texts(fields) for call in _CALL.findall(text)}
     matches = (_KEY.search(call) for call in calls if _may_pull_from(call, task.task_id))
     return {match[1][1:-1] for match in matches if match} - {"", "return_value"}
@@ -48,6 +51,14 @@ def _list_template_values(owner: object) -> list[object]:
     if isinstance(owner, MappedOperator):
         return [owner.partial_kwargs.get(name) for name in names]
     return [getattr(owner, name, None) for name in names]
+
+
+def _list_expanded_values(reader: Operator) -> list[object]:
+    """Return what a task and its groups expand over. Airflow renders the items of a literal list."""
+    mapped_nodes: list[object] = [*reader.iter_mapped_task_groups()]
+    if isinstance(reader, MappedOperator):
+        mapped_nodes.append(reader)
+    return [list_expand_inputs(node) for node in mapped_nodes]
 
 
 def _list_form_defaults(reader: Operator) -> list[object]:

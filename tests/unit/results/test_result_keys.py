@@ -8,7 +8,7 @@ from decimal import Decimal
 
 import pytest
 from airflow.providers.standard.operators.empty import EmptyOperator
-from airflow.sdk import DAG, task
+from airflow.sdk import DAG, task, task_group
 from dev.harness import SUSPENDED
 from pydantic import BaseModel, Field, SecretStr
 
@@ -265,5 +265,9 @@ def test_keys_are_found_in_every_value_that_is_rendered():
         request >> use.override(task_id="nested")({"queries": [Query(f"{request['object']}")]})
         request >> use.override(task_id="mapped").partial(other=f"{request['partial']}").expand(value=[1])
         request >> ApprovalOperator(task_id="form", subject="Go?", params={"path": f"{request['field']}"})
+        request >> use.override(task_id="expanded").expand(value=[f"{request['item']}"])
+        request >> use.override(task_id="kwargs").expand_kwargs([{"value": f"{request['kwargs']}"}])
+        group = task_group(group_id="group")(lambda value: use(value))
+        request >> group.expand(value=[f"{request['group']}"])
         use.override(task_id="beside")(f"{request['unconnected']}")
-    assert find_pulled_keys(request.operator) == {"object", "partial", "field"}
+    assert find_pulled_keys(request.operator) == {"object", "partial", "field", "item", "kwargs", "group"}
