@@ -12,7 +12,7 @@ from tests.tiers import mark_full
 
 from airflow_handoff.decorators import Question
 from airflow_handoff.notifications.smtp import RequestMail
-from airflow_handoff.operators.hitl import EscalationStep
+from airflow_handoff.operators.hitl import EscalationStep, HITLOperator
 
 HOUR = timedelta(hours=1)
 
@@ -125,3 +125,23 @@ def test_a_retry_that_restores_a_round_does_not_ask_again(airflow):
     assert list_notices(run) == {False}
     run.approve("ada")
     assert run.received == [{"quantity": 1}]
+
+
+@pytest.mark.parametrize(
+    ("body", "note"), [("Draft {{ ti.try_number }}", "asked again"), ("Draft", "counted")]
+)
+def test_the_timeline_says_whether_a_retry_has_counted_an_answer(airflow, monkeypatch, body, note):
+    """The first attempt has recorded its outcome before it fails."""
+
+    def fail_once(self, context, result=None):
+        if context["ti"].try_number == 1:
+            raise ConnectionError
+
+    monkeypatch.setattr(HITLOperator, "post_execute", fail_once)
+    run = start(airflow, APPROVAL, body=body)
+    run.approve("ada")
+    for _ in ("before the next answer", "after it"):
+        page = airflow.call("ada", "GET", f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=ask").text
+        assert re.findall("(asked again|counted) in attempt 2", page) == [note]
+        run.answer("bob")
+        run.advance()

@@ -294,6 +294,8 @@ class _AnswerAnnotator:
         self._request = request
         self._effects = effects.compute_closed_effects(log_entries)
         self._revised_ids = find_revised_rejections(log_entries)
+        closings = audit_log.filter_by_kind(log_entries, kinds.Closing)
+        self._own_closings = [entry.details for entry in closings if entry.try_number == record.try_number]
         self.current_attempt_ids = {record.ti_id}
         if record.try_number > 1:
             self.current_attempt_ids = {attempt.id for attempt in attempts.read_attempts(record).current}
@@ -331,12 +333,22 @@ class _AnswerAnnotator:
         if notes:
             return [*notes, f"attempt {log_entry.try_number}"]
         notes.append(f"attempt {log_entry.try_number}")
-        has_outcome = log_entry.id in self._effects and log_entry.details.ti_id in self.current_attempt_ids
-        if match or (has_outcome and self._has_asked):
+        if match or self._is_in_own_outcome(log_entry):
             notes.append(f"counted in attempt {attempt}")
         elif self._has_asked:
             notes.append(f"asked again in attempt {attempt}")
         return notes
+
+    def _is_in_own_outcome(self, log_entry: LogEntry[kinds.Answer]) -> bool:
+        """Return whether this attempt has closed with an answer. Another may have, and failed afterwards."""
+        if log_entry.id not in self._effects or log_entry.details.ti_id not in self.current_attempt_ids:
+            return False
+        for closing in self._own_closings:
+            if closing.voters is None:  # Early releases did not record them.
+                return True
+            if any(effects.find_vote_entry(voter, [log_entry]) for voter in closing.voters):
+                return True
+        return False
 
 
 def describe_logged_action(log_entry: AnyLogEntry) -> str:
