@@ -267,7 +267,7 @@ def test_keys_are_found_in_every_value_that_is_rendered():
         request >> ApprovalOperator(task_id="form", subject="Go?", params={"path": f"{request['field']}"})
         request >> use.override(task_id="expanded").expand(value=[f"{request['item']}"])
         request >> use.override(task_id="kwargs").expand_kwargs([{"value": f"{request['kwargs']}"}])
-        group = task_group(group_id="group")(lambda value: use(value))
+        group = task_group(group_id="group")(lambda value: use.override(task_id="inner")(value))
         request >> group.expand(value=[f"{request['group']}"])
         use.override(task_id="beside")(f"{request['unconnected']}")
     assert find_pulled_keys(request.operator) == {"object", "partial", "field", "item", "kwargs", "group"}
