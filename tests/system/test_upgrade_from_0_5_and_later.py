@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import hashlib
+
 import pytest
 from dev.receivers import build_smtp_environment, run_mail_server
 
@@ -15,15 +17,16 @@ from tests.upgrade_fixtures.v0_5_0.record import TABLE_PAGE
 from tests.upgrade_fixtures.v0_7_0.record import decide_invoice, is_reminder_shown, wait_for_question
 from tests.upgrade_fixtures.v0_8_0.record import PASSWORD, answer_question
 from tests.upgrade_fixtures.v0_9_0.record import CORRECTED
-from tests.upgrade_fixtures.v0_10_0.record import build_stack
+from tests.upgrade_fixtures.v0_11_0.record import build_stack, reserve_next_request
 
 pytestmark = pytest.mark.journey
 
 #: What Ada decides about the invoices of each conversation.
 DECISIONS = {"A": "Approve", "B": "Reject", "C": "Approve"}
+EARLIER_RELEASES = ("0.10.0", "0.9.0", "0.8.0", "0.7.0", "0.6.0", "0.5.0")
 
 
-@pytest.fixture(scope="module", params=["0.10.0", *mark_full("0.9.0", "0.8.0", "0.7.0", "0.6.0", "0.5.0")])
+@pytest.fixture(scope="module", params=["0.11.0", *mark_full(*EARLIER_RELEASES)])
 def release(request):
     """The version that recorded the requests. CI has the latest one."""
     return request.param
@@ -40,9 +43,10 @@ def mail_server(release):
 def upgraded(release, mail_server, tmp_path_factory):
     """Airflow with the current code on the recorded database. Only the Dag ``results`` is unpaused."""
     folder = tmp_path_factory.mktemp("upgrade")
-    folder_names = {"0.10.0": "v0_10_0", "0.9.0": "v0_9_0", "0.8.0": "v0_8_0"}
+    folder_names = {"0.11.0": "v0_11_0", "0.10.0": "v0_10_0", "0.9.0": "v0_9_0", "0.8.0": "v0_8_0"}
     bundles = FIXTURES / folder_names.get(release, "v0_7_0") / "bundles"
     env = build_smtp_environment(mail_server[0])
+    env["AIRFLOW__HANDOFF__FILES_PATH"] = f"file://{folder}/files"  # The recorded files are in the database.
     with database(release, folder) as url, build_stack(folder, url, bundles, **env) as stack:
         stack.wait_dag("results")
         unpause(stack, "results")
@@ -213,6 +217,35 @@ def test_stored_draft_keeps_its_vote_and_attachment(upgraded, task_id):
     instances = upgraded.wait_tasks("sources", "open", {task_id: "success"}, timeout=300)
     assert instances[task_id]["try_number"] == (2 if task_id == "retried" else 1)
     assert upgraded.xcom("sources", "open", task_id) == "Recorded: We refund 20 EUR."
+
+
+def test_attachment_in_the_database_is_served_and_approved(upgraded):
+    """Grace's recorded reservation has expired."""
+    resume_run(upgraded, "team")
+    assert "dag_id=team" in reserve_next_request(upgraded, "grace")
+    sha256 = hashlib.sha256(hashlib.shake_256(b"scan").digest(80_000)).hexdigest()
+    scan = upgraded.client("grace").get(f"/handoff/v1/dags/team/runs/open/requests/scan/files/{sha256}")
+    assert hashlib.sha256(scan.content).hexdigest() == sha256
+    answer_question(upgraded, "team", "scan", "Approve", user="grace")
+    upgraded.wait_tasks("team", "open", {"scan": "success"}, timeout=300)
+    assert upgraded.xcom("team", "open", "scan") == {"total": "12.50", "note": None}
+
+
+def test_retry_restores_a_draft_with_an_attached_string(upgraded):
+    """Ada had approved that second draft."""
+    resume_run(upgraded, "team")
+    answer_question(upgraded, "team", "reply", "Approve", user="grace")
+    assert upgraded.wait_tasks("team", "open", {"reply": "success"}, timeout=300)["reply"]["try_number"] == 2
+    assert upgraded.xcom("team", "open", "reply") == "Recorded: We refund 20 EUR."
+
+
+def test_answer_inside_once_stays_there(upgraded):
+    """The next question has the same subject."""
+    resume_run(upgraded, "team")
+    decide_invoice(upgraded, "team", "B", "Reject")
+    decide_invoice(upgraded, "team", "C", "Approve")
+    upgraded.wait_tasks("team", "open", {"settle": "success"}, timeout=300)
+    assert upgraded.xcom("team", "open", "settle") == ["Recorded: Approve", "Reject", "Approve"]
 
 
 @pytest.fixture(params=["resumed", *mark_full("retried", "cleared")])
