@@ -18,13 +18,19 @@ from collections.abc import Callable
 from typing import Any
 from unittest import mock
 
-from airflow.sdk import task_group
+from airflow.sdk import task, task_group
 from dev import history
 from dev.deployment import Deployment, start
 from dev.payments import Payments, pay, review
 from dev.services import Postgres
 
 LOOPS = 3
+
+
+@task
+def list_invoices(count: int) -> list[int]:
+    """Return the items."""
+    return list(range(count))
 
 
 @task_group
@@ -34,7 +40,7 @@ def settle(invoice: int) -> None:
 
 
 #: Each Dag with the ID of its approval, and its numbers of items.
-SHAPES: dict[str, tuple[Callable[[list[int]], Any], str, tuple[int, ...]]] = {
+SHAPES: dict[str, tuple[Callable[[Any], Any], str, tuple[int, ...]]] = {
     "mapped task group": (lambda items: settle.expand(invoice=items), "settle.review", (50, 200, 1_000)),
     "chained outputs": (lambda items: pay.expand(value=review.expand(invoice=items)), "review", (1_000,)),
 }
@@ -44,8 +50,9 @@ def open_items(airflow: Deployment, url: str, shape: str, count: int) -> str:
     """Create a run in which the first request has really opened, and the others are its copies."""
     build, task_id, _ = SHAPES[shape]
     with mock.patch.object(airflow, "advance"):
-        run = Payments(airflow, lambda: build(list(range(count))))
-    airflow.execute(airflow.schedule(run.dag_id)[0])
+        run = Payments(airflow, lambda: build(list_invoices(count)))
+    for _ in ("the list", "the first request"):
+        airflow.execute(airflow.schedule(run.dag_id)[0])
     history.repeat_first_item(url, run.dag_id, task_id, range(1, count))
     history.update_statistics(url)
     return run.dag_id
