@@ -80,6 +80,7 @@ def repeat_first_item(url: str, dag_id: str, task_id: str, indexes: range) -> No
 
 def add_history(url: str, dag_id: str, *, dags: int, days: int) -> None:
     """Copy the only run of a Dag to each earlier day, for that Dag and for *dags* others."""
+    update_statistics(url)  # This also lets the history fill the space of deleted rows.
     with connect(url) as db:
         runs = f"""
             CREATE TEMPORARY TABLE n AS

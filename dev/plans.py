@@ -20,7 +20,7 @@ class Statement(NamedTuple):
 
     :param origin: The functions of ``_store`` that sent it, innermost first.
     :param rows_read: The most rows or index entries of a large table that one step of its plan has read.
-    :param blocks: The blocks that it has touched. Only these show an index that is read from end to end.
+    :param blocks: The most blocks of such a step. Only these show an index that is read from end to end.
     """
 
     origin: str
@@ -43,8 +43,10 @@ def record_statements() -> Iterator[list[Statement]]:
         cursor.execute(f"EXPLAIN (ANALYZE, BUFFERS, TIMING OFF, FORMAT JSON) {statement}", parameters)
         plan = cursor.fetchone()[0][0]["Plan"]
         cursor.execute("ROLLBACK TO SAVEPOINT plan")
-        blocks = plan["Shared Hit Blocks"] + plan["Shared Read Blocks"]
-        statements.append(Statement(origin, plan["Actual Rows"], _count_rows_read(plan), blocks, plan))
+        scans = list(_iter_large_scans(plan))
+        rows_read = max(map(_count_rows_read, scans), default=0)
+        blocks = max((scan["Shared Hit Blocks"] + scan["Shared Read Blocks"] for scan in scans), default=0)
+        statements.append(Statement(origin, plan["Actual Rows"], rows_read, blocks, plan))
 
     event.listen(Engine, "before_cursor_execute", explain)
     try:
@@ -64,11 +66,17 @@ def _find_origin() -> str:
     return " < ".join(names)
 
 
+def _iter_large_scans(step: dict[str, Any], table: str = "") -> Iterator[dict[str, Any]]:
+    """Yield the steps that read a large table. Only its parent names the table of a bitmap."""
+    table = step.get("Relation Name", table)
+    if table in _LARGE_TABLES and ("Relation Name" in step or "Index Name" in step):
+        yield step
+    for child in step.get("Plans", ()):
+        yield from _iter_large_scans(child, table)
+
+
 def _count_rows_read(step: dict[str, Any]) -> int:
-    own_rows = 0
-    if step["Node Type"] == "Bitmap Index Scan" or step.get("Relation Name") in _LARGE_TABLES:
-        own_rows = (step["Actual Rows"] + _count_removed_rows(step)) * step["Actual Loops"]
-    return max([own_rows, *map(_count_rows_read, step.get("Plans", ()))])
+    return (step["Actual Rows"] + _count_removed_rows(step)) * step["Actual Loops"]
 
 
 def _count_removed_rows(step: dict[str, Any]) -> int:
