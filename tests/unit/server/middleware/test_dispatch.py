@@ -189,10 +189,8 @@ def test_loading_the_plugin_imports_nothing_heavy():
         m for m in loaded if not m.startswith("airflow_handoff") and not m.endswith(".listeners")
     } == set()
     ours = {m.removeprefix("airflow_handoff.server") for m in loaded if m.startswith("airflow_handoff.")}
-    constants = {
-        f"airflow_handoff.{name}" for name in ("_schema", "_schema.keys", "_airflow", "_airflow.routes")
-    }
-    assert ours - constants <= {
+    small_modules = ("_schema", "_schema.keys", "_airflow", "_airflow.routes", "compat", "compat.executors")
+    assert ours - {f"airflow_handoff.{name}" for name in small_modules} <= {
         "",
         ".plugin",
         ".scope",
