@@ -12,7 +12,7 @@ from sqlalchemy.engine import Engine
 
 _STORE = "airflow_handoff._store"
 #: PostgreSQL rightly reads the others whole while they are small.
-_LARGE_TABLES = ("task_instance", "task_instance_history", "hitl_detail", "log", "xcom", "xcom_v1", "xcom_v2")
+_LARGE_TABLES = ("task_instance", "task_instance_history", "log", "xcom", "xcom_v1", "xcom_v2")
 
 
 class Statement(NamedTuple):

@@ -62,21 +62,23 @@ def assert_no_scans():
 
 def open_page(run, task_id, index=-1):
     """Load a request's page, and send its polls."""
-    query = f"dag_id={run.dag_id}&run_id=R&task_id={task_id}&map_index={index}"
+    query = f"dag_id={run.dag_id}&run_id={run.path.rpartition('/')[2]}&task_id={task_id}&map_index={index}"
     for path in ("answer", "changes", "progress"):
         assert run.airflow.call("ada", "GET", f"/handoff/{path}?{query}").status_code == 200
 
 
 def test_an_item_of_a_batch_reads_only_its_run(batch):
-    batch.airflow.call("admin", "DELETE", batch.path)
+    """Other tests have made the run ID R so common that PostgreSQL would expect hundreds of instances."""
+    runs_path = batch.path.removesuffix("/R")
+    batch.path = f"{runs_path}/today"
     batch.paid.clear()
     with assert_no_scans():
-        batch.call("rita", "POST", batch.path.removesuffix("/R"), dag_run_id="R", logical_date=None)
+        batch.call("rita", "POST", runs_path, dag_run_id="today", logical_date=None)
         batch.answer("settle.review", "Reject", index=0)
         open_page(batch, "settle.review", 1)
         batch.answer("settle.review", "Approve", index=1)
         open_page(batch, "settle.review", 1)
-        batch.clear(["settle.review", 0], ["settle.pay", 0])
+        batch.clear(["settle.review", 0], ["settle.pay", 0], dag_run_id="today")
         batch.answer("settle.review", "Approve", index=0)
     assert batch.paid == ["B", "A"]
 
