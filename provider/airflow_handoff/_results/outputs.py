@@ -75,7 +75,7 @@ def push_missing_values(
             ti.xcom_push(key=key, value=value)
             if value is None and key in argument_keys:
                 null_keys.append(key)
-        elif key in result_values and stored_value != comms.serialize_xcom(value):
+        elif key in result_values and not _is_stored_as(value, stored_value):
             log.warning(
                 "Downstream tasks get the existing XCom %r instead of the result's key of that name, and so "
                 "without its corrections. Rename the key, or pass the whole result.",
@@ -83,3 +83,10 @@ def push_missing_values(
             )
     if null_keys:
         ti.xcom_push(key=XCom.NULL_KEYS, value=null_keys)
+
+
+def _is_stored_as(value: Any, stored_value: Any) -> bool:
+    try:
+        return bool(comms.serialize_xcom(value) == stored_value)
+    except Exception:  # A custom XCom backend can store what Airflow's serializer cannot.
+        return False

@@ -13,6 +13,8 @@ from dev.harness import SUSPENDED
 from pydantic import BaseModel, Field, SecretStr
 
 from airflow_handoff._request.template_keys import find_pulled_keys
+from airflow_handoff._results import outputs
+from airflow_handoff.compat import comms
 from airflow_handoff.decorators import Question, ask
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLOperator
 
@@ -271,3 +273,10 @@ def test_keys_are_found_in_every_value_that_is_rendered():
         request >> group.expand(value=[f"{request['group']}"])
         use.override(task_id="beside")(f"{request['unconnected']}")
     assert find_pulled_keys(request.operator) == {"object", "partial", "field", "item", "kwargs", "group"}
+
+
+def test_a_taken_key_needs_no_value_that_airflow_can_serialize(monkeypatch, caplog):
+    """A custom XCom backend can store such a result."""
+    monkeypatch.setattr(comms, "pull_from_database", lambda ti, key: "s3://bucket/reference")
+    outputs.push_missing_values(None, {}, {"model": object()}, {"model"})
+    assert "XCom 'model' instead of the result's key" in caplog.text
