@@ -1,4 +1,4 @@
-"""Let a command of Handoff find the connections in the metadata database."""
+"""Look up connections in the metadata database from the CLI."""
 
 from __future__ import annotations
 

@@ -108,7 +108,7 @@ class EarlierAttempts(NamedTuple):
     has_outdated_answer: bool = False
 
     def build_notice(self, about_decision: str) -> str:
-        """Say why users are asked again, given the sentence about the decision before a clear, if any."""
+        """Return the "Asked again" notice. *about_decision* describes the decision before a clear, if any."""
         about_retry = _OUTDATED_ANSWER if self.has_outdated_answer else ""
         reasons = " ".join(filter(None, (about_decision, about_retry)))
         return f"Asked again. {reasons}" if reasons else ""

@@ -37,7 +37,7 @@ def read_object(task_key: TaskKey, file: File) -> bytes | None:
 
 
 def read_back(record: RequestRecord, sha256: str, size: int, timeout: float) -> dict[str, str | None]:
-    """Tell a task whether this server can read an object that it has written."""
+    """Return the problem, if any, that keeps this server from reading an object that a task wrote."""
     try:
         content = _read_in_pool(record.task_key, sha256, size, min(timeout, DEADLINE_SECONDS))
     except objects.StoreUnavailable as error:

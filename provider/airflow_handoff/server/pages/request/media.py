@@ -45,7 +45,7 @@ def detect_media_type(data: bytes, name: str = "") -> str | None:
 
 
 def _is_pdf_with_leading_bytes(data: bytes, name: str) -> bool:
-    """Tell such a PDF from a text that quotes a header, or an archive that contains one, by two signs."""
+    """Require two of three signs, because a text can quote a header and an archive can contain a PDF."""
     header = _PDF_HEADER.search(data[:_PDF_MARGIN_BYTES])
     if header is None:
         return False
@@ -53,7 +53,9 @@ def _is_pdf_with_leading_bytes(data: bytes, name: str) -> bool:
     starts_blank = not leading_bytes.strip(b"\0\t\n\f\r ")
     has_extension = name.lower().endswith(".pdf")
     has_trailer = b"%%EOF" in data[-_PDF_MARGIN_BYTES:]
-    return sum((starts_blank, has_extension, has_trailer)) >= 2
+    if starts_blank:
+        return has_extension or has_trailer
+    return has_extension and has_trailer
 
 
 def serve_attachment(request: StoredRequest, sha256: str, request_headers: Mapping[str, str]) -> Response:
