@@ -13,6 +13,8 @@ from airflow_handoff.hitl.delivery.links import build_answer_page_url
 if TYPE_CHECKING:
     from airflow.sdk import BaseOperator
 
+__all__ = ["AnswerPageLink", "configured_base_url"]
+
 
 class AnswerPageLink(BaseOperatorLink):
     """Links to the page on which a request is answered."""
