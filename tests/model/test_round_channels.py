@@ -106,6 +106,25 @@ def test_an_approval_that_a_retry_has_dropped_is_not_shown_as_counted(airflow, m
     assert (text.count("not counted"), "counted in attempt" in text) == (2, False)
 
 
+@pytest.mark.parametrize(
+    ("arguments", "keys"),
+    [
+        ({}, ["result"]),
+        ({"edit": True}, ["value"]),
+        ({"markdown": True}, ["result"]),
+        ({"edit": True, "markdown": True}, ["result", "value"]),
+    ],
+)
+def test_the_export_has_each_draft_of_a_text_under_the_documented_key(airflow, arguments, keys):
+    run = Review(airflow, "First", revise=lambda context, comment: Question(result="Second"), **arguments)
+    run.send("ada", "Reject")
+    run.send("ada", "Approve")
+    assert [entry["values"] for entry in read_entries(run)] == [
+        dict.fromkeys(keys, "First"),
+        dict.fromkeys(keys, "Second"),
+    ]
+
+
 def test_a_rejection_is_recorded_with_the_result_that_was_rejected(airflow):
     question = Question(result={"amount": 500}, form={"reason": ""})
     run = Review(
