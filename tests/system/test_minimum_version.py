@@ -12,14 +12,18 @@ from dev.stack import ROOT, Stack
 pytestmark = pytest.mark.full
 
 DAG = """
-from airflow.sdk import DAG
+from airflow.sdk import DAG, task
 from airflow_handoff.operators.hitl import ApprovalOperator
+
+@task
+def publish():
+    pass
 
 with DAG("minimum", schedule=None):
     ApprovalOperator(
         task_id="approve", subject="Publish?", assigned_users=["admin", "alice", "bob"],
         required_approvals=2, allow_self_approval=False,
-    )
+    ) >> publish()
 """
 
 

@@ -9,6 +9,8 @@ from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
+from airflow_handoff.compat.versions import HAS_SINGLE_UPSERT_REPLY
+
 if TYPE_CHECKING:
     from airflow.sdk.types import RuntimeTaskInstanceProtocol
 
@@ -63,7 +65,7 @@ def upsert_hitl_detail(
     """
     from airflow.sdk.execution_time.comms import CreateHITLDetailPayload
 
-    return send_to_supervisor(
+    row = send_to_supervisor(
         CreateHITLDetailPayload.model_validate(
             {
                 "ti_id": ti_id,
@@ -77,6 +79,22 @@ def upsert_hitl_detail(
             }
         )
     )
+    if not HAS_SINGLE_UPSERT_REPLY:
+        _discard_repeated_reply()
+    return row
+
+
+def _discard_repeated_reply() -> None:
+    """Read the second reply to an upsert. Otherwise each later request gets the reply to the one before it.
+
+    A newer Task SDK can be installed beside this Airflow, and waiting for a reply that it does not send would
+    block forever. So first send a request that does nothing, and whose own reply is ``None``.
+    """
+    from airflow.sdk.execution_time import task_runner
+    from airflow.sdk.execution_time.comms import MaskSecret
+
+    if send_to_supervisor(MaskSecret(value=[])) is not None:
+        task_runner.SUPERVISOR_COMMS._get_response()
 
 
 def count_instances(

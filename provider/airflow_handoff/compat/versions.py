@@ -60,6 +60,8 @@ _VERSION = get_airflow_version() or (0, 0)
 IS_LATEST_OR_NEWER = _VERSION >= LATEST_TESTED
 #: This Airflow version is newer than any that Handoff was tested with.
 IS_UNTESTED = _VERSION > LATEST_TESTED
+#: The supervisor replies only once when a task writes its HITL row (3.1.2 and later).
+HAS_SINGLE_UPSERT_REPLY = _read_installed_release() >= (3, 1, 2)
 #: HITL params include their schemas, not only their values (3.1.3 and later).
 HAS_PARAM_SCHEMAS = _read_installed_release() >= (3, 1, 3)
 #: Reading a HITL request also requires access to its task instance (3.4.1 and later).
