@@ -19,6 +19,7 @@ def test_every_channel_follows_a_corrected_payment(airflow, cli):
     history.take_step("kill_worker", "approve", "cleo")
     assert history.story.outcome == "approved"
     history.take_step("clear")
+    history.take_step("change_question", "approve", "bob")
     assert not history.disagreements, "\n".join(history.disagreements)
 
 

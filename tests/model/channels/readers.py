@@ -16,6 +16,7 @@ from airflow_handoff.client.mcp import _dump_request_with_text
 from airflow_handoff.exceptions import HandoffError
 
 _NAME = re.compile(rf"\b(?:ada|bob|cleo|dan|{DELEGATE}|{ESCALATED_USER}|{REQUESTER})\b")
+_OUTDATED_ANSWER = "the task failed after the last answer, so that answer does not apply."
 _ASKED_AGAIN = re.compile(r"asked again\. ([^.\n]*)\.")
 _UNCOUNTED = re.compile(r"([^.\n]*) before the task was retried[^.\n]*\.")
 _OUTCOME_WORDS = {
@@ -173,6 +174,8 @@ def find_disagreements(reading, story):
         if story.plan.quorum != "anyone":  # It has no checklist.
             yield from _check_checklist(status, story, names_voters=reading.names_voters)
         yield from _check_earlier_decision(text, reading.kind, story)
+        if (_OUTDATED_ANSWER in text) != story.has_outdated_answer:
+            yield "whether the last answer applies is wrong"
         yield from _check_lost_objections(text, story)
         tried = set(_NAME.findall(" ".join(re.findall(r"([^.\n]*) tried to answer", text))))
         if tried != story.turned_away:
@@ -214,7 +217,7 @@ def _check_outcome(status, text, story):
 
 def _check_earlier_decision(text, kind, story):
     decision = story.earlier_decision
-    sentence = _find(_ASKED_AGAIN.pattern, text)
+    sentence = _find(_ASKED_AGAIN.pattern, text.replace(f"asked again. {_OUTDATED_ANSWER}", ""))
     if not (decision and decision.outcome in sentence):
         if decision or sentence:
             yield f"its earlier decision is {decision}, but it says {sentence!r}"

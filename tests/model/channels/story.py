@@ -80,6 +80,8 @@ class Story:
     lost_objections: set[tuple[str, int]] = field(default_factory=set)
     has_escalated_vote: bool = False
     earlier_decision: Decision | None = None
+    #: Whether a retry asks something other than what a user had answered.
+    has_outdated_answer: bool = False
     earlier_request_count: int = 0
     was_paid: bool = False
     #: Whether the last step has ended an open request by restarting its task.
@@ -145,6 +147,7 @@ class Story:
         if correction:
             self.corrected_totals.add(self.total)
             self.amounts |= correction
+            self.has_outdated_answer = False
             self.votes = {}
         self.votes[DELEGATOR if user == DELEGATE else user] = (user, approves)
         self.turned_away.discard(user)
@@ -182,6 +185,7 @@ class Story:
     def change_question(self) -> None:
         """Lose all answers, because a retry asks something else."""
         self.expects_cancellation = self.plan.shape != "ask"
+        self.has_outdated_answer = self.plan.shape != "ask"
         self.votes, self.amounts, self.outcome = {}, AMOUNTS.copy(), None
         self.is_escalated = self.has_escalated_vote = False
         self.corrected_totals = set()
