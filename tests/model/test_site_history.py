@@ -9,10 +9,14 @@ from datetime import timedelta
 from unittest import mock
 
 import pytest
+from airflow.models import TaskInstance
 from airflow.sdk import task, task_group
+from airflow.utils.session import create_session
+from airflow.utils.state import State
 from dev import history
 from dev.payments import Payments, add_step, invoices, pay, review
 from dev.plans import format_plan, record_statements
+from sqlalchemy import update
 from tests.model.run import Forms, Run
 from tests.model.scenarios import CALLBACK, RESULT_QUORUM, Scenario
 
@@ -36,9 +40,17 @@ def add_group(items):
     settle.expand(invoice=items)
 
 
+def fail_unfinished_tasks():
+    """PostgreSQL may also read the small index of waiting tasks, so end those that other tests have left."""
+    is_unfinished = TaskInstance.state.not_in(list(State.finished))
+    with create_session(scoped=False) as session:
+        session.execute(update(TaskInstance.__table__).where(is_unfinished).values(state="failed"))
+
+
 @pytest.fixture(scope="module")
 def batch(airflow, database_url):
     """A Dag with 200 days of batches, on a site with four more like it."""
+    fail_unfinished_tasks()
     run = Payments(airflow, lambda: add_group([*"ABCDEFGHIJ"]))
     for index in range(10):
         run.answer("settle.review", "Approve", index=index)
