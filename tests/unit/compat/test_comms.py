@@ -20,6 +20,7 @@ class QueuedReplies:
         self.unread = deque()
 
     def send(self, message):
+        """Queue the replies to a request, and return the oldest one."""
         self.unread.extend(self.replies.get(message.type, [None]))
         return self._get_response()
 
@@ -29,6 +30,7 @@ class QueuedReplies:
 
 @pytest.mark.parametrize("replies", [["row", "row"], ["row"]], ids=["Task SDK 1.1.0", "Task SDK 1.1.2"])
 def test_the_request_after_an_upsert_gets_its_own_reply_on_airflow_3_1_0(monkeypatch, replies):
+    """That release accepts Task SDKs that reply twice, and those that reply once."""
     monkeypatch.setattr(comms, "HAS_SINGLE_UPSERT_REPLY", False)
     monkeypatch.setattr(task_runner, "SUPERVISOR_COMMS", QueuedReplies(replies), raising=False)
     row = comms.upsert_hitl_detail(
