@@ -61,7 +61,7 @@ def test_long_line_is_not_cut_inside_a_secret(stage):
     )
     result = stage.script(READ + source + "succeed()", max_line=100)
     assert result.text.count("more bytes]") > 50
-    assert "xh" not in result.text
+    assert "x" * 30 + "h" not in result.text  # A random temporary path can contain a shorter text.
 
 
 def test_percent_encoded_password_is_masked(stage):
