@@ -11,7 +11,9 @@ import sys
 import tempfile
 from pathlib import Path
 
-from common import describe_machine, save_results
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+
+from benchmarks.common import describe_machine, save_results
 
 DAG_FILE = """
 from datetime import timedelta
