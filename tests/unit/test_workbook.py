@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import csv
 import io
-import os
-import shutil
 import subprocess
 import tempfile
 from pathlib import Path
@@ -46,9 +44,8 @@ def test_text_is_stored_exactly() -> None:
     assert comments(written(texts)) == texts
 
 
-@pytest.mark.skipif(
-    not shutil.which("ssconvert") and os.environ.get("CI") != "true", reason="Requires Gnumeric"
-)
+@pytest.mark.slow
+@pytest.mark.needs("ssconvert")
 def test_spreadsheet_program_shows_the_same_text(tmp_path: Path) -> None:
     """Gnumeric recalculates the file, and converts no text to a number, date or formula."""
     (tmp_path / "in.xlsx").write_bytes(written(TEXTS).getvalue())
@@ -116,9 +113,7 @@ def test_rows_keep_their_types_in_a_plain_workbook() -> None:
 
 
 @pytest.mark.full
-@pytest.mark.skipif(
-    not shutil.which("soffice") and os.environ.get("CI") != "true", reason="Requires LibreOffice"
-)
+@pytest.mark.needs("soffice")
 def test_sums_of_libreoffice_equal_the_control_totals(tmp_path: Path) -> None:
     """LibreOffice converts the export to its own format, in which formulas are easy to add."""
     rows = invoices.build_payment_run(2_000).model_dump(mode="json")["invoices"]

@@ -30,6 +30,7 @@ sys.exit(3)
 """
 
 
+@pytest.mark.slow
 @pytest.mark.needs("ps")
 def test_program_runs_without_linux_features(monkeypatch: pytest.MonkeyPatch) -> None:
     """The exit code arrives, the orphaned child is terminated, and ``ps`` is not seen as a survivor."""
