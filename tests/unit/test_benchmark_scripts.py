@@ -16,8 +16,9 @@ IMPORT_SCRIPT = "import runpy, sys; sys.path[0] = 'benchmarks'; runpy.run_path(s
 
 def list_scripts():
     """Return the scripts in the Makefile's list of benchmarks."""
-    _, targets, *_ = re.split(r"BENCHMARKS :=|\$\(BENCHMARKS\)", (ROOT / "Makefile").read_text())
-    return [name.replace("-", "_") for name in re.findall(r"bench-([\w-]+)", targets)]
+    makefile = (ROOT / "Makefile").read_text().replace("\\\n", " ")
+    (targets,) = re.findall(r"^BENCHMARKS := (.+)", makefile, re.MULTILINE)
+    return [target.removeprefix("bench-").replace("-", "_") for target in targets.split()]
 
 
 @pytest.mark.parametrize("name", [*list_scripts(), "answers"])
