@@ -37,6 +37,7 @@ ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
 from benchmarks.common import describe_machine, load_results, save_results  # noqa: E402
+from dev.bundles import pack_program  # noqa: E402
 
 HERE = ROOT / "benchmarks" / "sdks"
 RUST = ROOT / "sdks" / "rust"
@@ -90,11 +91,9 @@ def build_rust(folder: Path, crate: Path, *targets: str) -> Path:
 
 def measure_conformance(folder: Path) -> float:
     """Return the duration of the conformance test suite with the Rust target, excluding its build."""
-    built = build_rust(folder, RUST, "--example", "conformance", "--bin", "airflow-handoff-pack")
+    built = build_rust(folder, RUST, "--example", "conformance")
     source, bundle = RUST / "conformance" / "target.rs", folder / "conformance"
-    program = built / "examples" / "conformance"
-    pack = [built / "airflow-handoff-pack", program, "--source", source, "-o", bundle]
-    subprocess.run(pack, check=True, stdout=subprocess.DEVNULL)
+    pack_program(built / "examples" / "conformance", bundle, source)
     suite = [sys.executable, "-m", "airflow_handoff.cli", "conformance", "run", "--quiet"]
     claims = ["--manifest", str(RUST / "capabilities.yaml"), "--bundle", str(bundle), "--", str(bundle)]
     began = time.perf_counter()

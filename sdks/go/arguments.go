@@ -15,7 +15,7 @@ import (
 // underscores. A missing argument fails the task, unless the field is a pointer or is tagged omitempty.
 func Typed[A, R any](function func(*Context, A) (R, error)) Function {
 	var zero A
-	return adaptFunction(function, zero, bindRequired(codec.Exact))
+	return adaptFunction(function, zero, bindRequired)
 }
 
 // TypedWithDefaults is like Typed, but every missing argument takes its value from defaults, including zero values
@@ -84,18 +84,16 @@ func (c *Context) bind(into reflect.Value, set binder) error {
 // binder sets a field from its argument, which is nil if it is missing.
 type binder func(target reflect.Value, field codec.Field, value codec.Raw) error
 
-func bindRequired(mode codec.Mode) binder {
-	return func(target reflect.Value, field codec.Field, value codec.Raw) error {
-		optional := field.Optional() || !target.IsZero() || target.Kind() == reflect.Pointer
-		err := fmt.Errorf("the argument is missing and has no default")
-		if value != nil {
-			err = value.Decode(target.Addr().Interface(), mode)
-		}
-		if optional && value.IsNil() {
-			return nil
-		}
-		return err
+func bindRequired(target reflect.Value, field codec.Field, value codec.Raw) error {
+	optional := field.Optional() || target.Kind() == reflect.Pointer
+	err := fmt.Errorf("the argument is missing and has no default")
+	if value != nil {
+		err = value.Decode(target.Addr().Interface(), codec.Exact)
 	}
+	if optional && value.IsNil() {
+		return nil
+	}
+	return err
 }
 
 func bindWithDefault(target reflect.Value, _ codec.Field, value codec.Raw) error {

@@ -210,12 +210,10 @@ func TestTypedWithDefaults(t *testing.T) {
 	expect(t, strings.Contains(fmt.Sprint(err), "Limit"), true)
 }
 
-func TestOnlyXComIntoIgnoresNull(t *testing.T) {
+func TestPullRefusesNullForAString(t *testing.T) {
 	type row struct{ Note string }
-	ctx, kept := NewTestContext(TestInputs{XComs: object{"up": object{"note": nil}}}), row{"kept"}
-	found, err := ctx.XComInto("up", &kept)
-	expect(t, []any{kept, found, err}, []any{row{"kept"}, true, nil})
-	_, _, err = Pull[row](ctx, "up", XComQuery{})
+	ctx := NewTestContext(TestInputs{XComs: object{"up": object{"note": nil}}})
+	_, _, err := Pull[row](ctx, "up", XComQuery{})
 	expect(t, err != nil, true)
 }
 
@@ -240,7 +238,7 @@ func TestFailureIsLoggedOnce(t *testing.T) {
 	for _, retry := range []bool{false, true} {
 		output, ctx := captureLogs(t), NewTestContext(TestInputs{})
 		ctx.ShouldRetry = retry
-		err := &Refused{Request: "GetConnection", Code: "CONNECTION_NOT_FOUND", Detail: object{"conn_id": "db"}}
+		err := &RequestError{Request: "GetConnection", Code: "CONNECTION_NOT_FOUND", Detail: object{"conn_id": "db"}}
 		New().Task("test", "test", returns(nil, err)).execute(ctx)
 		record := parseRecord(t, output) // fails for more than one record
 		expect(t, record["level"], "error")

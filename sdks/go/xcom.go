@@ -22,8 +22,17 @@ type XComQuery struct {
 //
 // For a mapped task, use [PullAll]. Pull returns a list only if several instances have a result.
 func Pull[T any](ctx *Context, taskID string, query XComQuery) (value T, found bool, err error) {
-	found, err = ctx.pullInto(taskID, query, &value, codec.Exact)
-	return value, found, err
+	raw, err := ctx.pull(taskID, query)
+	if err != nil || raw.IsNil() {
+		return value, false, err
+	}
+	if err := raw.Decode(&value, codec.Exact); err != nil {
+		if query.MapIndex == nil && fitsOneItem(raw, &value) {
+			err = fmt.Errorf("%w (if the task is mapped, use PullAll, which always returns a list)", err)
+		}
+		return value, false, fmt.Errorf("cannot read XCom %q of task %q: %w", cmp.Or(query.Key, returnValueKey), taskID, err)
+	}
+	return value, true, nil
 }
 
 // PullAll returns the XComs of all instances of a mapped task in this Dag run, ordered by map index. The result is
@@ -47,29 +56,15 @@ func (c *Context) pullAll(taskID, key string) (codec.Raw, error) {
 }
 
 // fitsOneItem reports whether into points to a slice whose item type can hold the value.
-func fitsOneItem(raw codec.Raw, into any, mode codec.Mode) bool {
+func fitsOneItem(raw codec.Raw, into any) bool {
 	target := reflect.Indirect(reflect.ValueOf(into))
-	return target.Kind() == reflect.Slice && raw.Decode(reflect.New(target.Type().Elem()).Interface(), mode) == nil
+	return target.Kind() == reflect.Slice && raw.Decode(reflect.New(target.Type().Elem()).Interface(), codec.Exact) == nil
 }
 
 func (c *Context) pull(taskID string, query XComQuery) (codec.Raw, error) {
 	reply, err := c.send(messages.GetXCom{DagID: c.DagID, RunID: c.RunID, TaskID: taskID,
 		Key: cmp.Or(query.Key, returnValueKey), MapIndex: query.MapIndex})
 	return reply["value"], err
-}
-
-func (c *Context) pullInto(taskID string, query XComQuery, into any, mode codec.Mode) (bool, error) {
-	raw, err := c.pull(taskID, query)
-	if err != nil || raw.IsNil() {
-		return false, err
-	}
-	if err := raw.Decode(into, mode); err != nil {
-		if query.MapIndex == nil && fitsOneItem(raw, into, mode) {
-			err = fmt.Errorf("%w (if the task is mapped, use PullAll, which always returns a list)", err)
-		}
-		return false, fmt.Errorf("cannot read XCom %q of task %q: %w", cmp.Or(query.Key, returnValueKey), taskID, err)
-	}
-	return true, nil
 }
 
 // pullResult returns a task's return value, or the list of all return values for a mapped task of a native Dag.

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import functools
 
-from tests.system.coordinator_settings import CACHE, SDKS
+from dev.bundles import pack_program
+
+from tests.system.coordinator_settings import SDKS
 from tests.system.languages import fresh_root, run, tool
 
 RUST = SDKS / "rust"
@@ -12,10 +14,9 @@ RUST = SDKS / "rust"
 
 @functools.cache  # Other tests may be running the binary.
 def build_rust() -> None:
-    """Build the Rust SDK's example and pack it with the SDK's own packer."""
+    """Build the Rust SDK's example and pack it."""
     root = fresh_root("sdk-rust")
-    run([tool("cargo"), "build", "--example", "states", "--bin", "airflow-handoff-pack"], RUST)
+    run([tool("cargo"), "build", "--example", "states"], RUST)
     built = RUST / "target" / "debug"
     source = RUST / "examples" / "states.rs"
-    packer = built / "airflow-handoff-pack"
-    run([packer, built / "examples" / "states", "--source", source, "-o", root / "states"], CACHE)
+    pack_program(built / "examples" / "states", root / "states", source)

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from dev.bundles import pack_program
 from dev.receivers import run_mail_server
 
 from airflow_handoff.sdk_path import python_sdk_path
@@ -26,27 +27,18 @@ pytestmark = pytest.mark.since("3.4")
 
 @functools.cache
 def build_rust(example: str = "sales") -> None:
-    """Pack the example with the SDK's own packer."""
-    built(
-        [tool("cargo"), "build", "--all-features", "--example", example, "--bin", "airflow-handoff-pack"],
-        SDKS / "rust",
-    )
-    made = SDKS / "rust" / "target" / "debug"
-    source = SDKS / "rust" / "examples" / f"{example}.rs"
-    packed(
-        made / "airflow-handoff-pack", made / "examples" / example, "--source", source, name=f"{example}_rust"
-    )
+    """Build the example and pack it."""
+    built([tool("cargo"), "build", "--all-features", "--example", example], SDKS / "rust")
+    program = SDKS / "rust" / "target" / "debug" / "examples" / example
+    pack_program(program, PROGRAMS / f"{example}_rust", SDKS / "rust" / "examples" / f"{example}.rs")
 
 
 @functools.cache
 def build_go(example: str = "sales", parent: Path = SDKS / "go" / "examples") -> None:
-    """Pack the example with ``handoff bundle pack``."""
+    """Build the example and pack it."""
     folder, program = parent / example, CACHE / f"{example}_go"
     built([tool("go"), "build", "-o", program, folder / "main.go"], SDKS / "go", CGO_ENABLED="0")
-    metadata = program.with_suffix(".yaml")
-    metadata.write_text(built([program, "--airflow-metadata"], CACHE))
-    handoff = [sys.executable, "-c", "from airflow_handoff.cli import main; main()", "bundle", "pack"]
-    packed(*handoff, program, "--metadata", metadata, "--source", folder / "main.go", name=f"{example}_go")
+    pack_program(program, PROGRAMS / f"{example}_go", folder / "main.go")
 
 
 @functools.cache

@@ -3,7 +3,7 @@ module benchmark
 go 1.22
 
 require (
-	airflowhandoff v0.4.4
+	airflowhandoff v0.5.0
 	github.com/vmihailenco/msgpack/v5 v5.4.1
 )
 

@@ -100,7 +100,11 @@ func transfer[T any](ctx *handoff.Context) (any, error) {
 	}
 	if os.Getenv("HANDOFF_SIDE") == "sdk" {
 		var records []T
-		timed("read", func() { must(ctx.XComInto("records", &records)) })
+		timed("read", func() {
+			var err error
+			records, _, err = handoff.Pull[[]T](ctx, "records", handoff.XComQuery{})
+			must(0, err)
+		})
 		timed("write", func() { must(0, ctx.Push("records", records)) })
 		return times, nil
 	}

@@ -28,9 +28,16 @@ func text(found *string) any {
 	return *found
 }
 
+func pullRaw(taskID string, query handoff.XComQuery) handoff.Function {
+	return func(ctx *handoff.Context) (any, error) {
+		value, _, err := handoff.Pull[handoff.RawValue](ctx, taskID, query)
+		return value, err
+	}
+}
+
 func xcomRoundtrip(ctx *handoff.Context) (any, error) {
-	value, err := ctx.XCom("upstream", handoff.XComQuery{})
-	if err != nil || value == nil {
+	value, found, err := handoff.Pull[handoff.RawValue](ctx, "upstream", handoff.XComQuery{})
+	if !found {
 		return nil, err
 	}
 	return value, ctx.Push("copy", value)
@@ -109,11 +116,15 @@ func logs(logger string, records ...string) handoff.Function {
 type args struct {
 	Name  string
 	Count int
-	Ratio float64
+	Ratio *float64
 }
 
 func arguments(_ *handoff.Context, args args) (any, error) {
-	return []any{args.Name, args.Count, args.Ratio}, nil
+	ratio := 0.5
+	if args.Ratio != nil {
+		ratio = *args.Ratio
+	}
+	return []any{args.Name, args.Count, ratio}, nil
 }
 
 type row struct{ Row, Factor int }
@@ -144,7 +155,7 @@ func dags() (*handoff.Dag, *handoff.Dag) {
 		return found, err
 	})
 	scale := func(_ *handoff.Context, args row) (any, error) { return args.Row * args.Factor, nil }
-	scaled := dag.Task("scale", handoff.WithArguments(scale, row{})).Expand("row", numbers).Arg("factor", 2)
+	scaled := dag.Task("scale", handoff.Typed(scale)).Expand("row", numbers).Arg("factor", 2)
 	add := func(_ *handoff.Context, args rows) (any, error) {
 		sum := 0
 		for _, row := range args.Rows {
@@ -152,10 +163,9 @@ func dags() (*handoff.Dag, *handoff.Dag) {
 		}
 		return sum, nil
 	}
-	sum := dag.Task("total", handoff.WithArguments(add, rows{})).Arg("rows", scaled)
+	sum := dag.Task("total", handoff.Typed(add)).Arg("rows", scaled)
 	choice := dag.Branch("choose", func(ctx *handoff.Context) (any, error) {
-		var total int
-		if _, err := ctx.XComInto("total", &total); err != nil || total <= 5 {
+		if total, _, err := handoff.Pull[int](ctx, "total", handoff.XComQuery{}); err != nil || total <= 5 {
 			return "small", err
 		}
 		return "large", nil
@@ -165,7 +175,7 @@ func dags() (*handoff.Dag, *handoff.Dag) {
 	dag.Group("end").Task("close", nothing).After(large).Outlet("report")
 	waiting := handoff.NewDag("conformance_assets").ScheduleAssets("report")
 	read := waiting.Task("read", func(*handoff.Context) (any, error) { return []int{5, 6, 7}, nil })
-	waiting.Task("pair", handoff.WithArguments(pair, letterAndNumber{})).
+	waiting.Task("pair", handoff.Typed(pair)).
 		Expand("letter", []string{"a", "b"}).Expand("number", read)
 	return dag, waiting
 }
@@ -286,13 +296,9 @@ func main() {
 		return []any{ctx.DagID, ctx.TaskID, ctx.RunID, ctx.TryNumber, ctx.MapIndex}, nil
 	})
 	run("xcom_roundtrip", xcomRoundtrip)
-	run("xcom_key", func(ctx *handoff.Context) (any, error) {
-		return ctx.XCom("upstream", handoff.XComQuery{Key: "part"})
-	})
-	run("xcom_instance", func(ctx *handoff.Context) (any, error) {
-		index := int64(2)
-		return ctx.XCom("mapped", handoff.XComQuery{MapIndex: &index})
-	})
+	run("xcom_key", pullRaw("upstream", handoff.XComQuery{Key: "part"}))
+	index := int64(2)
+	run("xcom_instance", pullRaw("mapped", handoff.XComQuery{MapIndex: &index}))
 	run("return_list", returns([]int{1, 2, 3}, nil))
 	run("return_number", returns(5, nil))
 	run("variable_roundtrip", variableRoundtrip)
@@ -339,7 +345,7 @@ func main() {
 		time.Sleep(time.Minute)
 		return nil, nil
 	})
-	run("arguments", handoff.WithArguments(arguments, args{Ratio: 0.5}))
+	run("arguments", handoff.Typed(arguments))
 	run("clean_up", cleanUp)
 	run("typed_values", handoff.Returning(func(ctx *handoff.Context) (typedValues, error) {
 		values, _, err := handoff.Pull[typedValues](ctx, "upstream", handoff.XComQuery{})

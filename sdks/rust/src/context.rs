@@ -223,12 +223,6 @@ impl Context {
         self.dag_run().logical_date.as_ref()?.parse().ok().map(DateTime)
     }
 
-    /// Returns the run's logical date in RFC 3339 format, if it has one.
-    #[deprecated(note = "use `logical_datetime`")]
-    pub fn logical_date(&self) -> Option<&str> {
-        self.dag_run().logical_date.as_deref()
-    }
-
     /// Starts a query for the XComs of a task in this run.
     ///
     /// ```

@@ -24,7 +24,6 @@
 mod approval;
 mod args;
 mod assets;
-pub mod bundle;
 mod cancel;
 mod client;
 mod context;
@@ -70,8 +69,7 @@ pub use human::{Answer, Field, Question};
 pub use outcome::{Decision, Defer, HumanTimeout, TaskError, TaskResult, TriggerFailed};
 pub use tasks::Tasks;
 pub use value::Value;
-#[allow(deprecated)]
-pub use when::{TriggerDuration, TriggerMoment, When};
+pub use when::When;
 
 /// An Airflow connection. Fields that are not set are `None`.
 pub type Connection = messages::ConnectionResult;

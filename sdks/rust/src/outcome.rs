@@ -65,12 +65,6 @@ impl TaskError {
         TaskError::Fail(reason.into())
     }
 
-    /// The former name of [`fail_without_retry`](TaskError::fail_without_retry).
-    #[deprecated(note = "use `fail_without_retry`")]
-    pub fn fail(reason: impl Into<String>) -> TaskError {
-        TaskError::fail_without_retry(reason)
-    }
-
     /// Retries the task after its `retry_delay`.
     pub fn retry(reason: impl Into<String>) -> TaskError {
         TaskError::Retry { after: None, reason: reason.into() }

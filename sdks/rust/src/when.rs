@@ -1,9 +1,4 @@
-// The deprecated types of this module still need their implementations.
-#![allow(deprecated)]
-
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
-
-use serde::{Serialize, Serializer};
+use std::time::{Duration, SystemTime};
 
 use crate::python::DateTime;
 use crate::time;
@@ -45,16 +40,6 @@ impl From<Duration> for When {
     }
 }
 
-/// A trigger argument that the triggerer deserializes as a `datetime`.
-#[deprecated(note = "use `python::DateTime`")]
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub struct TriggerMoment(pub SystemTime);
-
-/// A trigger argument that the triggerer deserializes as a `timedelta`.
-#[deprecated(note = "use `python::TimeDelta`")]
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub struct TriggerDuration(pub Duration);
-
 fn tag_with_type(kind: &str, seconds: f64) -> Value {
     [("__type", Value::from(kind)), ("__var", Value::Float(seconds))].into()
 }
@@ -80,24 +65,10 @@ pub(crate) fn encode_for_trigger(value: Value) -> Value {
     }
 }
 
-impl Serialize for TriggerMoment {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let seconds = match self.0.duration_since(UNIX_EPOCH) {
-            Ok(since) => since.as_secs_f64(),
-            Err(error) => -error.duration().as_secs_f64(),
-        };
-        tag_with_type("datetime", seconds).serialize(serializer)
-    }
-}
-
-impl Serialize for TriggerDuration {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        tag_with_type("timedelta", self.0.as_secs_f64()).serialize(serializer)
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::time::UNIX_EPOCH;
+
     use super::*;
 
     #[test]
@@ -105,15 +76,5 @@ mod tests {
         let moment = UNIX_EPOCH + Duration::from_secs(5);
         assert_eq!(When::from(moment).text(), "1970-01-01T00:00:05.000000+00:00");
         assert!(When::from(Duration::from_secs(5)).text() > When::from(Duration::ZERO).text());
-    }
-
-    #[test]
-    fn a_trigger_reads_moments_and_durations() {
-        let early = TriggerMoment(UNIX_EPOCH - Duration::from_millis(1500));
-        let given = Value::from_json(&(early, TriggerDuration(Duration::from_secs(90)))).unwrap();
-        assert_eq!(
-            given.to_string(),
-            r#"[{"__type":"datetime","__var":-1.5},{"__type":"timedelta","__var":90.0}]"#
-        );
     }
 }

@@ -72,7 +72,7 @@ func retry(ctx *handoff.Context) (any, error) {
 	if ctx.TryNumber == 1 {
 		return nil, errors.Join(ctx.Push("stale", true), errors.New("the first try fails"))
 	}
-	stale, err := ctx.XCom(ctx.TaskID, handoff.XComQuery{Key: "stale"})
+	stale, _, err := handoff.Pull[any](ctx, ctx.TaskID, handoff.XComQuery{Key: "stale"})
 	return []any{ctx.TryNumber, stale}, err
 }
 

@@ -8,8 +8,8 @@ import (
 )
 
 func double(ctx *handoff.Context) (any, error) {
-	var values []int64
-	if _, err := ctx.XComInto("numbers", &values); err != nil {
+	values, _, err := handoff.Pull[[]int64](ctx, "numbers", handoff.XComQuery{})
+	if err != nil {
 		return nil, err
 	}
 	handoff.Logger("sdks_go").Info("doubling in go", "count", len(values))
@@ -34,7 +34,7 @@ func note(ctx *handoff.Context) (any, error) {
 }
 
 func main() {
-	priced := handoff.WithArguments(price, order{})
+	priced := handoff.Typed(price)
 	tasks := handoff.New().Task("sdks_go", "double", double).Task("runtime_note_go", "note", note)
 	os.Exit(tasks.Task("runtime_arguments", "go", priced).Task("runtime_arguments", "go_hosted", priced).Run())
 }

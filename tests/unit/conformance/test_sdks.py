@@ -11,6 +11,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from dev.bundles import pack_program
 from tests.tools import require_tools
 
 from airflow_handoff._scaffold.starter import write_starter
@@ -87,19 +88,11 @@ def test_the_rust_sdk_conforms(tmp_path):
     sdk = SDKS / "rust"
     require_tools("cargo")
     cargo = shutil.which("cargo")
-    build = [cargo, "build", "--quiet", "--example", "conformance", "--bin", "airflow-handoff-pack"]
+    build = [cargo, "build", "--quiet", "--example", "conformance"]
     subprocess.run(build, cwd=sdk, check=True, capture_output=True)
     built = Path(os.environ.get("CARGO_TARGET_DIR", sdk / "target")) / "debug"
     bundle, source = tmp_path / "target", sdk / "conformance" / "target.rs"
-    pack = [
-        built / "airflow-handoff-pack",
-        built / "examples" / "conformance",
-        "--source",
-        source,
-        "-o",
-        bundle,
-    ]
-    subprocess.run(pack, check=True, capture_output=True)
+    pack_program(built / "examples" / "conformance", bundle, source)
     assert_airflow_stores_dags([bundle])
     assert_supports_every_native_schema([bundle])
     report = run_conformance_suite([str(bundle)], manifest=sdk / "capabilities.yaml", bundle=bundle)
@@ -110,16 +103,12 @@ def build_go(folder, program):
     """Build a Go program and pack it, and return the bundle."""
     require_tools("go")
     go = shutil.which("go")
-    built, metadata, bundle = folder / "built", folder / "built.yaml", folder / "bundle"
+    built, bundle = folder / "built", folder / "bundle"
     environment = {**os.environ, "CGO_ENABLED": "0"}
     subprocess.run(
         [go, "build", "-o", built, "."], cwd=program, check=True, capture_output=True, env=environment
     )
-    asked = subprocess.run([built, "--airflow-metadata"], check=True, capture_output=True)
-    metadata.write_bytes(asked.stdout)
-    handoff = Path(sys.executable).parent / "handoff"
-    pack = [handoff, "bundle", "pack", built, "--metadata", metadata, "-o", bundle]
-    subprocess.run(pack, check=True, capture_output=True)
+    pack_program(built, bundle)
     return bundle
 
 

@@ -1,11 +1,10 @@
-"""The Go SDK's own tests, its style checks and its source compatibility."""
+"""The Go SDK's own tests, its style checks and its version."""
 
 from __future__ import annotations
 
 import hashlib
 import os
 import re
-import shutil
 import subprocess
 from pathlib import Path
 
@@ -50,13 +49,6 @@ def test_sdk_path_can_contain_a_space(tmp_path):
     assert '"Path": "../My Projécts/sdk"' in run("go", "mod", "edit", "-json", folder=tmp_path)
 
 
-def test_programs_for_version_0_1_compile(tmp_path):
-    """Only their go.mod and go.sum need the SDK's dependencies."""
-    folder = shutil.copytree(ROOT / "tests" / "languages" / "sdk_0_1" / "go", tmp_path / "old")
-    write_go_module(folder, "old", SDK)
-    assert run("go", "build", "./...", folder=folder) == ""
-
-
 #: A digest of the exported declarations of each version. After a change, raise ``Version`` and add a line.
 API_DIGESTS = {
     "0.3.0": "8fe3579b45c3f427",
@@ -65,6 +57,7 @@ API_DIGESTS = {
     "0.4.2": "4b6b364cbbc0ed32",
     "0.4.3": "4b6b364cbbc0ed32",
     "0.4.4": "4b6b364cbbc0ed32",
+    "0.5.0": "50429d1d19b65ef7",
 }
 
 

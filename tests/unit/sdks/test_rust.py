@@ -11,6 +11,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
+from dev.bundles import pack_program
 from tests.tools import require_tools
 
 from airflow_handoff.bundles.readers import read_executable
@@ -65,28 +66,6 @@ def test_rustfmt_and_clippy_report_nothing():
 
 
 @pytest.mark.full
-def test_programs_for_version_0_1_compile(tmp_path):
-    """The ``tokio`` feature is enabled, because its additional signatures could break type inference."""
-    shutil.copytree(ROOT / "tests" / "languages" / "sdk_0_1" / "rust", tmp_path / "src" / "bin")
-    (tmp_path / "Cargo.toml").write_text(f"""
-        [package]
-        name = "old"
-        edition = "2021"
-        [dependencies]
-        airflow-handoff-sdk = {{ path = "{SDK}", features = ["tokio"] }}
-        serde = {{ version = "1", features = ["derive"] }}
-        serde_json = "1"
-        tracing = {{ version = "0.1", default-features = false, features = ["std"] }}
-        [lints.rust]
-        deprecated = "allow"
-    """)
-    target = os.environ.get("CARGO_TARGET_DIR", str(SDK / "target"))
-    assert (
-        cargo("check", "-q", "--manifest-path", str(tmp_path / "Cargo.toml"), CARGO_TARGET_DIR=target) == ""
-    )
-
-
-@pytest.mark.full
 def test_the_api_docs_build_without_a_warning():
     """Every public item is documented, and all links resolve."""
     cargo("doc", "--no-deps", RUSTDOCFLAGS="-D warnings")
@@ -98,7 +77,7 @@ def test_the_api_docs_build_without_a_warning():
 def test_the_crate_can_be_packaged():
     """The packaged crate builds, and does not contain the capability manifest."""
     files = cargo("package", "--list", "--allow-dirty").splitlines()
-    assert {"src/lib.rs", "src/messages.rs", "README.md", "src/bin/airflow-handoff-pack.rs"} <= set(files)
+    assert {"src/lib.rs", "src/messages.rs", "README.md"} <= set(files)
     assert "capabilities.yaml" not in files
     # A persistent target directory caches the dependencies. It must not be the SDK's own, or cargo would
     # confuse the packaged sources with the SDK's and miss later changes.
@@ -110,11 +89,10 @@ def test_a_packed_program_is_a_bundle_for_every_reader(tmp_path):
     """Handoff and Airflow both read the bundle and find its tasks."""
     from airflow.sdk.coordinators.executable.coordinator import _Bundle
 
-    cargo("build", "--example", "states", "--bin", "airflow-handoff-pack")
+    cargo("build", "--example", "states")
     built = Path(os.environ.get("CARGO_TARGET_DIR", SDK / "target")) / "debug"
     bundle, source = tmp_path / "states", SDK / "examples" / "states.rs"
-    pack = [built / "airflow-handoff-pack", built / "examples" / "states", "--source", source, "-o", bundle]
-    subprocess.run(pack, check=True, capture_output=True)
+    pack_program(built / "examples" / "states", bundle, source)
     found = read_executable(bundle)
     assert set(found.digests) == {"binary", "manifest", "source"}
     assert found.metadata.sdk.supervisor_schema_version == "2026-06-16"

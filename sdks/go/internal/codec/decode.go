@@ -95,10 +95,6 @@ func (d *decoder) null(v reflect.Value) error {
 		d.data = d.data[1:]
 		return nil
 	}
-	if d.mode == Lenient {
-		d.data = d.data[1:]
-		return nil
-	}
 	return d.mismatch(v)
 }
 

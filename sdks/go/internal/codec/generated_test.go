@@ -232,7 +232,7 @@ func TestDamagedDocumentsAreReadLikeJSON(t *testing.T) {
 		if isReferenceWrong(text) {
 			return nil
 		}
-		err, wantErr := raw.Decode(got, Lenient), json.Unmarshal(text, want)
+		err, wantErr := raw.Decode(got, Floats), json.Unmarshal(text, want)
 		if (err == nil) != (wantErr == nil) {
 			if intended(fmt.Sprint(err, " ", wantErr)) || isUnquotedValue(wantErr, text) {
 				return nil
@@ -272,7 +272,7 @@ func isUnquotedValue(err error, text []byte) bool {
 
 // intended reports whether an error that only one side returned is one of the differences that values.md lists.
 func intended(message string) bool {
-	return regexp.MustCompile(`expected \d+ items|expected float(32|64), got -?\d+ |unquoted value|` +
+	return regexp.MustCompile(`expected \d+ items|expected float(32|64), got -?\d+ |got null|unquoted value|` +
 		`string "null" into Go value of type json.Number`).MatchString(message) // only the second implementation refuses it
 }
 

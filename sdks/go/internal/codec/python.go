@@ -88,40 +88,6 @@ func (d *TimeDelta) UnmarshalJSON(text []byte) error {
 
 func (d *Decimal) UnmarshalJSON(text []byte) error { return json.Unmarshal(text, (*json.Number)(d)) }
 
-// DecimalsAsNumbers replaces the digits of each serialized Decimal in a Verbatim value with a number, if one is exact.
-func DecimalsAsNumbers(value any) {
-	switch value := value.(type) {
-	case []any:
-		for _, item := range value {
-			DecimalsAsNumbers(item)
-		}
-	case map[string]any:
-		if digits, ok := value["__data__"].(string); ok && value["__classname__"] == "decimal.Decimal" {
-			value["__data__"] = parseExactNumber(digits)
-		}
-		for _, item := range value {
-			DecimalsAsNumbers(item)
-		}
-	}
-}
-
-// parseExactNumber returns the number that digits spell, or digits if neither an int64 nor a float64 prints as that number.
-func parseExactNumber(digits string) any {
-	if integer, err := strconv.ParseInt(digits, 10, 64); err == nil {
-		return integer
-	}
-	significant := func(text string) string {
-		mantissa, _, _ := strings.Cut(strings.ToLower(text), "e")
-		return strings.Trim(strings.Replace(mantissa, ".", "", 1), "+-0")
-	}
-	number, err := strconv.ParseFloat(digits, 64)
-	if err != nil || math.IsNaN(number) || math.IsInf(number, 0) ||
-		significant(strconv.FormatFloat(number, 'e', -1, 64)) != significant(digits) {
-		return digits
-	}
-	return number
-}
-
 // toMicroseconds rounds to Python's resolution; further digits of the float are noise.
 func toMicroseconds(seconds float64) int64 {
 	whole, fraction := math.Modf(seconds)

@@ -17,8 +17,6 @@ const (
 	Floats
 	// Verbatim is like Exact, but leaves serialized Python objects as maps.
 	Verbatim
-	// Lenient is like Floats, but null leaves a variable that cannot hold it unchanged, as in encoding/json.
-	Lenient
 )
 
 // Any decodes the value in Verbatim mode.
@@ -72,7 +70,7 @@ func (m Mode) widen(value any) any {
 			return m.widen(int64(number))
 		}
 	case int64:
-		if (m == Floats || m == Lenient) && -1<<53 <= number && number <= 1<<53 {
+		if m == Floats && -1<<53 <= number && number <= 1<<53 {
 			return float64(number)
 		}
 	}

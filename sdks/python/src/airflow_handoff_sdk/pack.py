@@ -16,7 +16,6 @@ import the SDK. Coordinators do not forward that variable or ``PYTHONPATH``, so 
 from __future__ import annotations
 
 import ast
-import io
 import os
 import shutil
 import sys
@@ -24,7 +23,7 @@ import tempfile
 import traceback
 from hashlib import sha256
 from pathlib import Path
-from typing import BinaryIO, Callable
+from typing import Callable
 from zipfile import ZIP_DEFLATED, ZipFile, ZipInfo
 
 from airflow_handoff_sdk import contents, project
@@ -117,15 +116,7 @@ def pack_script(source: bytes, metadata: str) -> bytes:
     return b"".join([*retained[:position], comment, *retained[position:]])
 
 
-def pack_archive(folder: str, metadata: str) -> bytes:
-    """Return the files of a project, and its manifest, as a zip archive."""
-    files = project.select_files(Path(folder), Path(os.devnull), Patterns()).files
-    out = io.BytesIO()
-    _write_archive(out, Path(folder), files, {ARCHIVE_MANIFEST: metadata})
-    return out.getvalue()
-
-
-def _write_archive(out: Path | BinaryIO, folder: Path, files: list[str], generated: dict[str, str]) -> None:
+def _write_archive(out: Path, folder: Path, files: list[str], generated: dict[str, str]) -> None:
     """Write a reproducible zip archive of files, and of the texts that are *generated* by name."""
     with ZipFile(out, "w") as packed:
         for name, text in generated.items():
