@@ -1,9 +1,9 @@
-"""Read user-edited text files in any usual encoding, and parse JSON and YAML within limits."""
+"""Read user-edited text files, and parse JSON and YAML within limits."""
 
 from __future__ import annotations
 
-import codecs
 import errno
+import functools
 import io
 import json
 import re
@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     import yaml
 
-_UTF16_BOMS = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 #: The limits of a document: its characters, its nesting, and the characters that YAML aliases add to it.
 MAX_DOCUMENT_CHARS = 16 * 1024 * 1024
 MAX_DEPTH = 100
@@ -21,44 +20,53 @@ MAX_ALIAS_CHARS = 1024 * 1024
 #: The limit of keys and values in a YAML document, because PyYAML builds only about 100,000 per second.
 MAX_YAML_NODES = 250_000
 _JSON_TOKEN = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"?|[][{}]', re.DOTALL)
+#: Web pages put no-break spaces into copied text, and YAML does not take them for the spaces of its syntax.
+_MISPLACED_NO_BREAK_SPACE = re.compile(r"(^[ -]*|:)\xa0|\xa0(#|$)")
+_NO_BREAK_SPACE_PROBLEM = "it has a no-break space (U+00A0); use an ordinary space, or quote the value"
+#: YAML 1.1 reads ``2:30`` in base 60 and ``0123`` in base 8.
+_MISREAD_NUMBER = re.compile(r":|^[-+]?0[0-9_]+$")
 
 
 class LimitExceeded(ValueError):
     """Raised when a document is too large, too deeply nested, or expands too far."""
 
 
-def read_user_text(path: Path) -> str:
-    """Read a UTF-8 or UTF-16 file, removing the byte order mark and normalizing line endings.
+def read_user_bytes(path: Path) -> bytes:
+    """Read a YAML or JSON file for its parser, which also accepts UTF-16.
 
-    PowerShell's ``>`` writes UTF-16. No-break spaces are replaced because YAML does not treat them as spaces.
-
-    :raises OSError: If the file cannot be read or has another encoding.
+    :raises OSError: If the file cannot be read or is too large.
     """
     with path.open("rb") as file:
         data = file.read(MAX_DOCUMENT_CHARS + 1)
     if len(data) > MAX_DOCUMENT_CHARS:
         raise OSError(errno.EFBIG, f"it has more than {MAX_DOCUMENT_CHARS:,} bytes", str(path))
-    encoding = "utf-16" if data.startswith(_UTF16_BOMS) else "utf-8-sig"
+    return data
+
+
+def read_user_text(path: Path) -> str:
+    """Read a UTF-8 file, removing the byte order mark and normalizing line endings.
+
+    :raises OSError: If the file cannot be read or has another encoding.
+    """
     try:
-        text = data.decode(encoding)
+        return io.TextIOWrapper(io.BytesIO(read_user_bytes(path)), encoding="utf-8-sig").read()
     except UnicodeDecodeError as error:
         reason = f"byte {error.start} is not valid UTF-8; save it as UTF-8"
         raise OSError(errno.EILSEQ, reason, str(path)) from None
-    return io.StringIO(text.replace("\N{NO-BREAK SPACE}", " "), newline=None).read()
 
 
 def read_yaml(path: Path) -> Any:
-    """Parse a YAML or JSON file.
+    """Parse a YAML or JSON file that a user has typed, with :func:`build_strict_loader`.
 
     :raises OSError: If the file cannot be read or parsed.
     """
     import yaml
 
-    text = read_user_text(path)
+    data = read_user_bytes(path)
     try:
-        return load_yaml(text)
+        return load_yaml(data, build_strict_loader())
     except yaml.YAMLError as error:
-        line, problem = describe_yaml_error(text, error)
+        line, problem = describe_yaml_error(data, error)
         raise OSError(errno.EINVAL, f"invalid YAML on line {line}: {problem}", str(path)) from None
     except ValueError as error:
         raise OSError(errno.EINVAL, f"invalid YAML: {error}", str(path)) from None
@@ -83,9 +91,10 @@ def load_json(text: str | bytes) -> Any:
     return json.loads(text)
 
 
-def load_yaml(text: str) -> Any:
+def load_yaml(text: str | bytes, loader: Any = None) -> Any:
     """Parse YAML without constructing custom objects.
 
+    :param loader: A safe loader class. Defaults to PyYAML's.
     :raises yaml.YAMLError: If it is invalid.
     :raises ValueError: If it exceeds a limit or a value cannot be read.
     """
@@ -93,7 +102,7 @@ def load_yaml(text: str) -> Any:
 
     _check_yaml_limits(text)
     try:
-        return yaml.load(text, Loader=get_safe_loader())  # noqa: S506
+        return yaml.load(text, Loader=loader or get_safe_loader())  # noqa: S506
     except (AttributeError, LookupError, TypeError, OverflowError):  # For example, from "!!bool x".
         raise ValueError("a value does not match its tag") from None
 
@@ -105,7 +114,52 @@ def get_safe_loader() -> Any:
     return getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
 
-def _check_yaml_limits(text: str) -> None:
+@functools.cache
+def build_strict_loader(*, allow_repeated_keys: bool = False) -> Any:
+    """Return a loader for typed files, which refuses the slips that PyYAML would silently misread.
+
+    A time such as ``2:30`` and a number with a leading zero stay text.
+    """
+    loader: Any = type("StrictLoader", (get_safe_loader(),), {})
+    if not allow_repeated_keys:
+        loader.add_constructor("tag:yaml.org,2002:map", _construct_mapping)
+    loader.add_constructor("tag:yaml.org,2002:int", _construct_number)
+    loader.add_constructor("tag:yaml.org,2002:float", _construct_number)
+    loader.add_constructor("tag:yaml.org,2002:str", _construct_text)
+    return loader
+
+
+def _construct_mapping(loader: Any, node: yaml.MappingNode) -> Any:
+    seen_keys = set()
+    for key, _ in node.value:
+        identity = (key.tag, str(key.value))
+        if identity in seen_keys:
+            problem = f"the key {key.value!r} is repeated; remove it, or start a new item with a dash"
+            raise _build_node_error(key, problem)
+        seen_keys.add(identity)
+    return loader.construct_yaml_map(node)
+
+
+def _construct_number(loader: Any, node: yaml.ScalarNode) -> Any:
+    if _MISREAD_NUMBER.search(node.value):
+        return node.value
+    return get_safe_loader().yaml_constructors[node.tag](loader, node)
+
+
+def _construct_text(loader: Any, node: yaml.ScalarNode) -> Any:
+    text = loader.construct_scalar(node)
+    if not node.style and _MISPLACED_NO_BREAK_SPACE.search(text):
+        raise _build_node_error(node, _NO_BREAK_SPACE_PROBLEM)
+    return text
+
+
+def _build_node_error(node: yaml.Node, problem: str) -> yaml.YAMLError:
+    import yaml
+
+    return yaml.MarkedYAMLError(problem=problem, problem_mark=node.start_mark)
+
+
+def _check_yaml_limits(text: str | bytes) -> None:
     """Check the limits on the parser's events, before anything is built.
 
     :raises LimitExceeded: If one is exceeded.
@@ -158,11 +212,19 @@ def _check_depth(depth: int) -> None:
         raise LimitExceeded(f"the nesting is too deep; at most {MAX_DEPTH} levels are allowed")
 
 
-def describe_yaml_error(text: str, error: yaml.YAMLError) -> tuple[int, str]:
+def describe_yaml_error(data: bytes, error: yaml.YAMLError) -> tuple[int, str]:
     """Return the line number, starting at 1, and the description of a YAML error."""
-    mark = getattr(error, "problem_mark", None)
-    line = mark.line if mark else 0
+    import yaml
+
+    if isinstance(error, yaml.reader.ReaderError):
+        return data.count(b"\n", 0, error.position) + 1, f"{error.reason}; save it as UTF-8"
     problem = getattr(error, "problem", None) or str(error).split("\n")[0]
-    if "cannot start any token" in problem and "\t" in text.split("\n")[line]:
+    # The parser notices a missing colon only on a later line.
+    mark = getattr(error, "context_mark" if "expected ':'" in problem else "problem_mark", None)
+    line = mark.line if mark else 0
+    line_text = b"".join(data.splitlines()[line : line + 1]).decode(errors="replace")
+    if "cannot start any token" in problem and "\t" in line_text:
         problem = "it has a tab; use spaces"
+    elif _MISPLACED_NO_BREAK_SPACE.search(line_text):
+        problem = _NO_BREAK_SPACE_PROBLEM
     return line + 1, problem

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta, timezone
+from datetime import date, datetime, timedelta, timezone
 from typing import Any
 
 import pytest
@@ -469,3 +469,13 @@ def test_approvals_are_counted_in_their_iteration_or_after_the_loop(human: Human
     assert [(count["approved"], count["rejected"], count["total"]) for count in counts] == [
         (2, 0, 2), (1, 1, 2), (3, 1, 4)
     ]  # fmt: skip
+
+
+def test_a_list_of_options_and_a_date_are_entered(human: Human) -> None:
+    """The task gets what a page would send."""
+    params = {"start": Param("2027-01-01", type="string", format="date")}
+    human.will("ask", ["a", "b"], form={"start": date(2027, 3, 4)})
+    result = human.run(one(multiple=True, params=params)).xcom("ask")
+    assert (result["chosen_options"], result["params_input"]) == (["a", "b"], {"start": "2027-03-04"})
+    with pytest.raises(TypeError, match="must be a string, got 1"):
+        human.will("ask", [1])

@@ -195,10 +195,11 @@ def parse_metadata(data: Any, *, needs_dags: bool = True) -> BundleMetadata:
     return metadata
 
 
-def decoded(text: str) -> Any:
+def decoded(text: str | bytes, loader: Any = None) -> Any:
     """
     Decode JSON or YAML. JSON is tried first because YAML parsers do not accept surrogate pairs.
 
+    :param loader: A safe loader class for YAML. Defaults to PyYAML's.
     :raises Exception: If the text is neither.
     """
     if len(text) > MAX_MANIFEST:
@@ -208,7 +209,7 @@ def decoded(text: str) -> Any:
         json.dumps(data, ensure_ascii=False).encode()  # Raises for an unpaired surrogate.
         return data
     except ValueError:
-        return load_yaml(text)
+        return load_yaml(text, loader)
 
 
 def parse_manifest(content: bytes, *, needs_dags: bool = True) -> BundleMetadata:

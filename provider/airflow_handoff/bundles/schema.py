@@ -20,7 +20,7 @@ from airflow_handoff.bundles.metadata import (
     rejected,
 )
 from airflow_handoff.suggestions import find_closest_match, format_suggestion
-from airflow_handoff.textfile import describe_yaml_error, read_user_text
+from airflow_handoff.textfile import build_strict_loader, describe_yaml_error, read_user_bytes
 
 _MANIFEST_KEYS = ("airflow_bundle_metadata_version", "sdk", "source", "dags", "entrypoint_path", "approvals")
 _DAG_KEYS = ("tasks", "task_options")
@@ -43,12 +43,12 @@ def read_user_manifest(path: Path) -> tuple[BundleMetadata, list[str]]:
     :raises BundleError: With every error and a suggested fix for each.
     """
     try:
-        text = read_user_text(path)
-        data = decoded(text)
+        content = read_user_bytes(path)
+        data = decoded(content, build_strict_loader())
     except OSError as error:
         raise rejected(path, f"cannot be read: {error.strerror}") from error
     except yaml.YAMLError as error:
-        line_number, problem = describe_yaml_error(text, error)
+        line_number, problem = describe_yaml_error(content, error)
         raise rejected(path, f"is not YAML: line {line_number}: {problem}") from error
     except ValueError as error:
         raise rejected(path, f"cannot be read: {error}") from error

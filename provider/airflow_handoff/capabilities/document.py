@@ -12,16 +12,18 @@ import yaml
 
 from airflow_handoff.exceptions import CapabilitiesError
 from airflow_handoff.textfile import (
+    build_strict_loader,
     describe_yaml_error,
     get_safe_loader,
     load_json,
     load_yaml,
+    read_user_bytes,
     read_user_text,
 )
 
 KeyPath = tuple[str, ...]
 #: The limits of a manifest. A complete one has about 5,000 characters and 200 keys.
-MAX_MANIFEST_CHARS = 1024 * 1024
+MAX_MANIFEST_BYTES = 1024 * 1024
 MAX_MANIFEST_KEYS = 5000
 
 
@@ -51,7 +53,7 @@ class Document:
         return 1
 
 
-def parse_document(text: str, path: str) -> Document:
+def parse_document(content: bytes, path: str) -> Document:
     """
     Parse YAML, or JSON if ``path`` ends in ``.json``.
 
@@ -59,24 +61,20 @@ def parse_document(text: str, path: str) -> Document:
     """
     is_json = path.endswith(".json")
     data = None
-    source = text
+    source = content
     if is_json:
-        data = parse_json(text, path)
+        data = parse_json(content, path)
         # JSON is valid YAML except for tabs, which JSON allows only between tokens.
-        source = text.replace("\t", " ")
-    loader_class = get_safe_loader()
-    loader = loader_class(source)
+        source = content.replace(b"\t", b" ")
     try:
         if not is_json:
-            data = load_yaml(source)
-        locations = tuple(_iter_key_locations(loader.get_single_node(), (), set()))
+            data = load_yaml(source, build_strict_loader(allow_repeated_keys=True))
+        locations = tuple(_iter_key_locations(yaml.compose(source, get_safe_loader()), (), set()))
     except yaml.YAMLError as error:
-        line, problem = describe_yaml_error(text, error)
+        line, problem = describe_yaml_error(content, error)
         raise CapabilitiesError(path, f"expected YAML: {problem}", line) from None
     except ValueError as error:
         raise CapabilitiesError(path, f"expected YAML, but a value cannot be read: {error}") from None
-    finally:
-        loader.dispose()
     return _build_document(path, data, locations)
 
 
@@ -86,7 +84,7 @@ def read_document(path: Path) -> Document:
 
     :raises CapabilitiesError: If the file cannot be read or parsed.
     """
-    return parse_document(read_text(path), str(path))
+    return parse_document(read_bytes(path), str(path))
 
 
 def read_manifest(path: Path) -> Document:
@@ -95,10 +93,10 @@ def read_manifest(path: Path) -> Document:
 
     :raises CapabilitiesError: If the file cannot be read or parsed, or exceeds a limit.
     """
-    text = read_text(path)
-    if len(text) > MAX_MANIFEST_CHARS:
-        raise CapabilitiesError(str(path), f"a manifest may have at most {MAX_MANIFEST_CHARS:,} characters")
-    document = parse_document(text, str(path))
+    content = read_bytes(path)
+    if len(content) > MAX_MANIFEST_BYTES:
+        raise CapabilitiesError(str(path), f"a manifest may have at most {MAX_MANIFEST_BYTES:,} bytes")
+    document = parse_document(content, str(path))
     if _count_keys(document.data) + len(document.repeated_keys) > MAX_MANIFEST_KEYS:
         raise CapabilitiesError(str(path), f"a manifest may have at most {MAX_MANIFEST_KEYS:,} keys")
     return document
@@ -108,6 +106,18 @@ def _count_keys(data: object) -> int:
     if not isinstance(data, dict):
         return 0
     return sum(1 + _count_keys(value) for value in data.values())
+
+
+def read_bytes(path: Path) -> bytes:
+    """
+    Read a YAML or JSON file for its parser.
+
+    :raises CapabilitiesError: If the file cannot be read.
+    """
+    try:
+        return read_user_bytes(path)
+    except OSError as error:
+        raise CapabilitiesError(str(path), f"cannot read the file: {error.strerror}") from None
 
 
 def read_text(path: Path) -> str:
@@ -122,7 +132,7 @@ def read_text(path: Path) -> str:
         raise CapabilitiesError(str(path), f"cannot read the file: {error.strerror}") from None
 
 
-def parse_json(text: str, path: str) -> Any:
+def parse_json(text: str | bytes, path: str) -> Any:
     """
     Parse JSON.
 

@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from airflow_handoff.capabilities.document import parse_json, read_text
+from airflow_handoff.capabilities.document import parse_json, read_bytes
 from airflow_handoff.exceptions import CapabilitiesError
 
 FORMAT = 1
@@ -83,10 +83,10 @@ def read_evidence_beside(manifest: Path) -> Evidence | None:
     path = evidence_path(manifest)
     if not path.is_file():
         return None
-    return parse_evidence(read_text(path), str(path))
+    return parse_evidence(read_bytes(path), str(path))
 
 
-def parse_evidence(text: str, path: str) -> Evidence:
+def parse_evidence(text: str | bytes, path: str) -> Evidence:
     """
     Parse the content of an evidence file.
 

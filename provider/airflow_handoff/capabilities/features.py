@@ -9,7 +9,7 @@ from enum import Enum
 from pathlib import Path
 from typing import Any
 
-from airflow_handoff.capabilities.document import Document, read_document, read_text
+from airflow_handoff.capabilities.document import Document, read_bytes, read_document
 from airflow_handoff.capabilities.evidence import FORMAT, evidence_path
 from airflow_handoff.exceptions import CapabilitiesError
 
@@ -96,7 +96,7 @@ def read_features(path: Path) -> Features:
     evidence_file = evidence_path(path)
     runs: Runs = {}
     if evidence_file.is_file():
-        runs = parse_runs(read_text(evidence_file), str(evidence_file))
+        runs = parse_runs(read_bytes(evidence_file), str(evidence_file))
     return build_features(document, runs)
 
 
@@ -131,7 +131,7 @@ def _build_feature(entry: Mapping[str, Any], versions: tuple[str, ...], runs: Ru
     return Feature(name, title, support)
 
 
-def parse_runs(text: str, path: str) -> dict[tuple[str, str], FeatureRun]:
+def parse_runs(text: str | bytes, path: str) -> dict[tuple[str, str], FeatureRun]:
     """
     Parse the JSON evidence for features.
 

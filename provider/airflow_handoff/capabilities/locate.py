@@ -14,9 +14,9 @@ import sys
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, AnyStr
 
-from airflow_handoff.capabilities.document import read_text
+from airflow_handoff.capabilities.document import read_bytes, read_text
 from airflow_handoff.exceptions import CapabilitiesError
 from airflow_handoff.textfile import read_yaml
 
@@ -142,25 +142,26 @@ def _read_build_values(path: Path) -> Iterator[BuildValue]:
             yield from _read_build_values(source)
         return
     try:
-        text = read_text(path)
+        pairs = _parse_key_value_pairs(path)
     except CapabilitiesError as error:
         raise LocatorError(str(path), error.reason) from None
-    for key, value in _parse_key_value_pairs(path, text):
+    for key, value in pairs:
         yield BuildValue(str(path), key, value)
 
 
-def _parse_key_value_pairs(path: Path, text: str) -> Iterator[tuple[str, str]]:
-    if path.suffix == ".properties":
-        return _parse_properties(text)
-    if path.suffix == ".toml":
-        return _flatten_mapping(_parse_or_raise(path, load_toml, text))
+def _parse_key_value_pairs(path: Path) -> Iterator[tuple[str, str]]:
     if path.suffix == ".json":
-        return _flatten_mapping(_parse_or_raise(path, json.loads, text))
+        return _flatten_mapping(_parse_or_raise(path, json.loads, read_bytes(path)))
     if path.suffix == ".yaml":
         try:
             return _flatten_mapping(read_yaml(path))
         except OSError as error:
             raise LocatorError(str(path), f"the file cannot be read: {error.strerror}") from None
+    text = read_text(path)
+    if path.suffix == ".properties":
+        return _parse_properties(text)
+    if path.suffix == ".toml":
+        return _flatten_mapping(_parse_or_raise(path, load_toml, text))
     if path.suffix in _HASH_COMMENT_SUFFIXES:
         return _parse_assignments(text, _HASH_COMMENT_OR_STRING)
     if path.suffix in _SOURCE_SUFFIXES:
@@ -189,7 +190,7 @@ def load_toml(text: str) -> dict[str, Any]:
         raise ValueError("the nesting is too deep") from None
 
 
-def _parse_or_raise(path: Path, parse: Callable[[str], object], text: str) -> object:
+def _parse_or_raise(path: Path, parse: Callable[[AnyStr], object], text: AnyStr) -> object:
     try:
         return parse(text)
     except (ValueError, RecursionError) as error:

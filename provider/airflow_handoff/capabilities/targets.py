@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import io
 import re
 from collections.abc import Callable
@@ -23,8 +22,6 @@ from airflow_handoff.capabilities.markers import (
 from airflow_handoff.capabilities.render.html import GENERATED_MARKER
 from airflow_handoff.exceptions import CapabilitiesError
 
-#: These codecs keep the byte order mark as a character, so it is written back as it was.
-_CODECS_BY_BOM = {codecs.BOM_UTF16_LE: "utf-16-le", codecs.BOM_UTF16_BE: "utf-16-be"}
 _SIGNATURE = re.compile(rf'{re.escape(GENERATED_MARKER)}|"generated_by":\s*"handoff capabilities matrix"')
 
 
@@ -44,10 +41,10 @@ def regenerate_target(
         if render_file:
             return render_file().encode()
         return rewrite_regions("{}\n{}\n".format(*_format_markers(target)), target, render_region).encode()
-    text, codec = _read_exact_text(target.path)
+    text = _read_exact_text(target.path)
     if render_file is None or _has_markers(text, target):
         new_text = rewrite_regions(text, target, render_region)
-        return None if new_text == text else new_text.encode(codec)
+        return None if new_text == text else new_text.encode()
     if not _SIGNATURE.search(text):
         raise CapabilitiesError(
             str(target.path),
@@ -124,9 +121,7 @@ def _format_markers(target: MatrixTarget) -> tuple[str, str]:
     return template.format("handoff:begin matrix"), template.format("handoff:end")
 
 
-def _read_exact_text(path: Path) -> tuple[str, str]:
-    """Return the text of a file, and the codec that encodes it to the same bytes."""
+def _read_exact_text(path: Path) -> str:
+    """Return the text of a file with its byte order mark and line endings, so that both are written back."""
     read_text(path)  # Raises a descriptive error if the file is unreadable or has another encoding.
-    data = path.read_bytes()
-    codec = _CODECS_BY_BOM.get(data[:2], "utf-8")
-    return data.decode(codec), codec
+    return path.read_bytes().decode()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from datetime import timedelta
 from pathlib import Path
 from typing import Annotated, Any, Literal
@@ -17,10 +18,13 @@ class AnswersUnreadable(HandoffError):
     """The answers file is unreadable or invalid."""
 
 
-def _parse_seconds(value: object) -> object:
-    if isinstance(value, str) and value.isdecimal():
+def _normalize_delay(value: object) -> object:
+    """Read quoted seconds as a number, and ``2:30`` as ``02:30``."""
+    if not isinstance(value, str):
+        return value
+    if value.isdecimal():
         return int(value)
-    return value
+    return re.sub(r"^(\d:)", r"0\1", value)
 
 
 class _Item(BaseModel):
@@ -36,7 +40,7 @@ class _Item(BaseModel):
     comment: str | None = None
     final: bool = False
     map_index: int | None = None
-    after: Annotated[timedelta, BeforeValidator(_parse_seconds)] = timedelta(0)
+    after: Annotated[timedelta, BeforeValidator(_normalize_delay)] = timedelta(0)
     refused: bool = False
     changes: dict[Any, dict[str, Any]] = Field(default_factory=dict)
     exclude: dict[Any, str | None] = Field(default_factory=dict)

@@ -177,7 +177,7 @@ class Human:
     def will(
         self,
         task: str,
-        *options: str,
+        *options: str | Sequence[str],
         by: str | Mapping[str, str] | None = None,
         form: Mapping[str, Any] | None = None,
         comment: str | None = None,
@@ -191,7 +191,7 @@ class Human:
         """Declare the answer to a task's next request. Call it again for each further request.
 
         :param task: A task ID or approval key.
-        :param options: The options to select.
+        :param options: The options to select, one by one or as a list.
         :param by: The respondent's user ID. Defaults to the first assignee, or ``"somebody"``.
         :param form: The form values. Omitted fields keep their defaults.
         :param comment: A comment to submit with the answer.
@@ -203,11 +203,12 @@ class Human:
             changes are kept.
         :param exclude: The reason for each row to exclude, by key. ``None`` includes a row again.
         """
-        if not options:
+        selected = _flatten_options(task, options)
+        if not selected:
             raise ValueError(f"Specify an option for {task!r}, or use will_time_out({task!r}).")
         answer = ScriptedAnswer(
             task,
-            options,
+            selected,
             by,
             dict(form or {}),
             comment,
@@ -262,7 +263,7 @@ class Human:
     @staticmethod
     def answer(
         task: str,
-        *options: str,
+        *options: str | Sequence[str],
         by: str | Mapping[str, str] | None = None,
         form: Mapping[str, Any] | None = None,
         comment: str | None = None,
@@ -270,7 +271,8 @@ class Human:
         map_index: int | None = None,
     ) -> ScriptedAnswer:
         """Create an item for :meth:`will_answer_in_order`. Without options, the request times out."""
-        return ScriptedAnswer(task, options, by, dict(form or {}), comment, map_index, final=final)
+        selected = _flatten_options(task, options)
+        return ScriptedAnswer(task, selected, by, dict(form or {}), comment, map_index, final=final)
 
     def run(
         self,
@@ -304,6 +306,16 @@ class Human:
         :raises UnusedAnswers: If any answer was not used.
         """
         self._script.check_used()
+
+
+def _flatten_options(task: str, options: Sequence[object]) -> tuple[str, ...]:
+    selected = []
+    for item in options:
+        for option in item if isinstance(item, list | tuple | set) else [item]:
+            if not isinstance(option, str):
+                raise TypeError(f"An option for {task!r} must be a string, got {option!r}.")
+            selected.append(option)
+    return tuple(selected)
 
 
 def dag_of(dag: Any, dag_id: str | None) -> DAG:
@@ -507,6 +519,17 @@ def _merge_patch_values(values: Mapping[str, Any], answer: ScriptedAnswer) -> di
     return Patch(changes, excluded).to_form_values([name for name, value in scripted_fields.items() if value])
 
 
+def _convert_form_values(answer: ScriptedAnswer) -> dict[str, Any]:
+    """Return the form values as JSON values, which is how a page sends a date or a decimal."""
+    values = {}
+    for name, value in answer.form.items():
+        try:
+            values[name] = to_jsonable_python(value)
+        except ValueError as error:
+            raise AnswerNotAccepted(f"The answer {answer} has no JSON value for {name!r}: {error}") from None
+    return values
+
+
 def _find_next_voter(state: RequestState) -> str | None:
     """Return an eligible user who has not voted yet."""
     for user, delegator in map_voters_to_delegators(state, datetime.now(timezone.utc)).items():
@@ -524,7 +547,7 @@ def response_of(
     else:
         user = Respondent.from_value(answer.by or next(iter(request.assigned_users), DEFAULT_USER))
     defaults = {name: spec["default"] for name, spec in request.form.items() if "default" in spec}
-    values = {**defaults, **answer.form}
+    values = {**defaults, **_convert_form_values(answer)}
     if answer.comment:
         values[COMMENT] = answer.comment
     if answer.final:

@@ -55,7 +55,7 @@ def changed(**changes: Any) -> dict[str, Any]:
 def subject(data: Any, **known: Any) -> ManifestContext:
     """Return a manifest's plain data, or its text, as the rules get it."""
     text = data if isinstance(data, str) else yaml.safe_dump(data, sort_keys=False)
-    document = parse_document(text, known.pop("path", "zig/capabilities.yaml"))
+    document = parse_document(text.encode(), known.pop("path", "zig/capabilities.yaml"))
     return ManifestContext(document, load_known_dimensions(), load_known_schemas(), **known)
 
 

@@ -12,7 +12,7 @@ from airflow_handoff.exceptions import CapabilitiesError
 
 def test_yaml_line_numbers() -> None:
     """Anchors are supported, and a missing key has the line of its parent."""
-    document = parse_document("a: &x\n  b: 1\n\n  c: 3.10\nd: *x\n", "x.yaml")
+    document = parse_document(b"a: &x\n  b: 1\n\n  c: 3.10\nd: *x\n", "x.yaml")
     assert document.data["d"] == {"b": 1, "c": 3.1}
     assert (document.find_line("a", "b"), document.find_line("a", "c"), document.find_line("d")) == (2, 4, 5)
     assert (document.find_line("a", "nope"), document.find_line("d", "b"), document.find_line("nope")) == (
@@ -25,7 +25,7 @@ def test_yaml_line_numbers() -> None:
 
 def test_json_line_numbers() -> None:
     """Line numbers are also correct in a file that is indented with tabs, which YAML does not allow."""
-    document = parse_document('{\n\t"a": {\n\t\t"b": "\\u00e9 \\/"\n\t}\n}\n', "x.json")
+    document = parse_document(b'{\n\t"a": {\n\t\t"b": "\\u00e9 \\/"\n\t}\n}\n', "x.json")
     assert document.data == {"a": {"b": "é /"}}
     assert document.find_line("a", "b") == 3
 
@@ -45,14 +45,14 @@ def test_json_line_numbers() -> None:
 def test_parse_errors_have_line_numbers(name: str, text: str, line: int | None, reason: str) -> None:
     """Malformed and malicious files produce a short error."""
     with pytest.raises(CapabilitiesError, match=reason) as raised:
-        parse_document(text, name)
+        parse_document(text.encode(), name)
     assert raised.value.line == line
 
 
 def test_deep_nesting_raises_capabilities_error() -> None:
     """Depending on the Python version, the parser hits either its recursion limit or the end of the input."""
     with pytest.raises(CapabilitiesError, match="expected JSON"):
-        parse_document("[" * 100_000, "x.json")
+        parse_document(b"[" * 100_000, "x.json")
 
 
 def test_missing_or_binary_file(tmp_path: Path) -> None:
@@ -61,7 +61,7 @@ def test_missing_or_binary_file(tmp_path: Path) -> None:
     with pytest.raises(CapabilitiesError, match="No such file"):
         read_document(path)
     path.write_bytes(b"sdk: \xff\n")
-    with pytest.raises(CapabilitiesError, match="byte 5 is not"):
+    with pytest.raises(CapabilitiesError, match="save it as UTF-8"):
         read_document(path)
     path.write_bytes(b"\xef\xbb\xbfsdk: zig\r\n")
     assert read_document(path).data == {"sdk": "zig"}

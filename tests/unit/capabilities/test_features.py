@@ -37,7 +37,7 @@ RUNS = {
 
 def test_status_comes_from_test_results() -> None:
     """Verified, failing, unverified and unavailable features are distinguished."""
-    features = build_features(parse_document(LIST, "features.yaml"), RUNS)
+    features = build_features(parse_document(LIST.encode(), "features.yaml"), RUNS)
     waiting, coordinators = features.features
     assert [waiting.support[v].status for v in features.versions] == [
         FeatureStatus.UNPROVEN,
@@ -67,9 +67,11 @@ def test_evidence_round_trip(tmp_path: Path) -> None:
 def test_invalid_input() -> None:
     """Covers an unknown feature, a malformed list and an unknown evidence format."""
     with pytest.raises(CapabilitiesError, match="unknown features: magic"):
-        build_features(parse_document(LIST, "f.yaml"), {("magic", "3.3"): FeatureRun("3.3.2", ("a",))})
+        build_features(
+            parse_document(LIST.encode(), "f.yaml"), {("magic", "3.3"): FeatureRun("3.3.2", ("a",))}
+        )
     with pytest.raises(CapabilitiesError, match=r"'3\.3'"):
-        build_features(parse_document(LIST.replace('"3.3": by queue', ""), "f.yaml"), {})
+        build_features(parse_document(LIST.replace('"3.3": by queue', "").encode(), "f.yaml"), {})
     with pytest.raises(CapabilitiesError, match="format 2"):
         parse_runs('{"format": 2, "features": {}}', "f.evidence.json")
 

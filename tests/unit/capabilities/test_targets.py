@@ -93,7 +93,7 @@ EXAMPLES = [
 
 @pytest.mark.parametrize("seed", range(10))
 def test_generated_files(seed: int, tmp_path: Path) -> None:
-    """Every region is filled, and every other byte is kept, whatever the line ends and the encoding."""
+    """Every region is filled, and every other byte is kept, also line ends and a byte order mark."""
     random = Random(seed)
     target = MatrixTarget(tmp_path / "README.md", "md")
     for _ in range(30):
@@ -116,12 +116,10 @@ def test_generated_files(seed: int, tmp_path: Path) -> None:
         if random.random() < 0.3:
             before = before.rstrip().removesuffix("Text").rstrip()
             after = after.rstrip().removesuffix("Text").rstrip()
-        bom, codec = random.choice(
-            [("", "utf-8"), ("\ufeff", "utf-8"), ("\ufeff", "utf-16-le"), ("\ufeff", "utf-16-be")]
-        )
-        target.path.write_bytes((bom + before).encode(codec))
-        assert regenerate_target(target, section, None) == (bom + after).encode(codec), before
-        target.path.write_bytes((bom + after).encode(codec))
+        bom = random.choice(["", "\ufeff"])
+        target.path.write_bytes((bom + before).encode())
+        assert regenerate_target(target, section, None) == (bom + after).encode(), before
+        target.path.write_bytes((bom + after).encode())
         assert regenerate_target(target, section, None) is None, after
 
 

@@ -134,9 +134,8 @@ def test_a_known_failure_must_name_a_case(tmp_path):
     path = tmp_path / "known_failing.txt"
     path.write_text("# the list\nstates/skipped  # no skip yet\n")
     assert read_known_failures(path, CASES) == (KnownFailure("states/skipped", "no skip yet"),)
-    for encoding in ("utf-8-sig", "utf-16"):  # Notepad's, PowerShell's
-        path.write_bytes("states/skipped\N{NO-BREAK SPACE}# no skip yet\r\n".encode(encoding))
-        assert read_known_failures(path, CASES) == (KnownFailure("states/skipped", "no skip yet"),)
+    path.write_bytes("states/skipped\N{NO-BREAK SPACE}# no skip yet\r\n".encode("utf-8-sig"))
+    assert read_known_failures(path, CASES) == (KnownFailure("states/skipped", "no skip yet"),)
     path.write_bytes(b"# caf\xe9")
     with pytest.raises(OSError, match="byte 5"):
         read_known_failures(path, CASES)
