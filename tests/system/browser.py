@@ -19,9 +19,12 @@ from selenium.webdriver.common.by import By
 from selenium.webdriver.support.expected_conditions import alert_is_present
 from selenium.webdriver.support.wait import WebDriverWait
 
+# Selenium would otherwise try to download a missing driver.
+os.environ["SE_OFFLINE"] = "true"
+
 T = TypeVar("T")
 TAB, ENTER, SPACE, DOWN = Keys.TAB, Keys.ENTER, " ", Keys.DOWN
-#: The programs that each browser needs. Given a driver's path, Selenium downloads nothing.
+#: The programs that each browser needs.
 PROGRAMS = {
     "chromium": ("chromium", "chromedriver"),
     "firefox": ("firefox-esr", "geckodriver"),

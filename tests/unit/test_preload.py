@@ -134,6 +134,6 @@ def test_preloading_leaves_the_process_as_it_was():
 
 @pytest.mark.slow
 def test_a_preloaded_approval_imports_nothing_more():
-    """If this fails, add the module to ``preload.py``."""
+    """If this fails, add the module to ``_preloading.py``."""
     modules, _ = run_program(APPROVALS)
     assert modules == []

@@ -5,14 +5,22 @@ from __future__ import annotations
 import contextlib
 import os
 from collections.abc import Iterator
-from unittest import mock
+
+_PROCESS_CONTEXT = "_AIRFLOW_PROCESS_CONTEXT"
 
 
 @contextlib.contextmanager
 def use_metadata_database() -> Iterator[None]:
     """Make hooks look there too. The task SDK does that only in a process that is marked as a server."""
-    with mock.patch.dict(os.environ, {"_AIRFLOW_PROCESS_CONTEXT": "server"}):
+    previous = os.environ.get(_PROCESS_CONTEXT)
+    os.environ[_PROCESS_CONTEXT] = "server"
+    try:
         yield
+    finally:
+        if previous is None:
+            del os.environ[_PROCESS_CONTEXT]
+        else:
+            os.environ[_PROCESS_CONTEXT] = previous
 
 
 def can_find_connection(conn_id: str) -> bool:

@@ -8,6 +8,8 @@ import shlex
 from collections.abc import Iterator
 from pathlib import Path
 
+from packaging.version import InvalidVersion, Version  # noqa: TID251 - these are versions of SDKs
+
 from airflow_handoff.bundles.toolchains import Program
 from airflow_handoff.sdk_path import sdk_sources
 
@@ -96,7 +98,7 @@ def describe_conflict(language: str, project: Path) -> str | None:
 def describe_outdated_copy(language: str, version: str, program: Program) -> str | None:
     """Explain how to upgrade the SDK of a program, if its *version* is older than Handoff's."""
     current = read_sdk_version(language)
-    if not _parse_version(version) or _parse_version(version) >= _parse_version(current):
+    if not _is_older(version, current):
         return None
     problem = f"Warning: the program has version {version} of the SDK, but Handoff has {current}"
     folder = program.find_sdk_folder()
@@ -113,5 +115,8 @@ def describe_outdated_copy(language: str, version: str, program: Program) -> str
     return f"{problem}; to replace the copy, run `{' && '.join(commands)}`"
 
 
-def _parse_version(version: str) -> tuple[int, ...]:
-    return tuple(map(int, re.findall(r"\d+", version)[:3]))
+def _is_older(version: str, current: str) -> bool:
+    try:
+        return Version(version) < Version(current)
+    except InvalidVersion:
+        return False

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import importlib
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 from airflow.configuration import conf
 from airflow.plugins_manager import AirflowPlugin
 
+from airflow_handoff._preloading import preload_requests
 from airflow_handoff.compat.executors import is_scheduler_with_local_executor
 from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 
@@ -103,7 +103,8 @@ class HandoffPlugin(AirflowPlugin):
         {"name": "handoff", "middleware": HandoffMiddleware, "args": [], "kwargs": {}}
     ]
 
-
-# The scheduler loads plugins before it forks its workers.
-if is_scheduler_with_local_executor():
-    importlib.import_module("airflow_handoff.preload")
+    @classmethod
+    def on_load(cls, *args: Any, **kwargs: Any) -> None:
+        """Preload Handoff in a scheduler, which loads plugins before it forks its workers."""
+        if is_scheduler_with_local_executor():
+            preload_requests()

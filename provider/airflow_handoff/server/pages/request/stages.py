@@ -14,7 +14,8 @@ from airflow_handoff._store import inbox, records, stages, xcoms
 from airflow_handoff._store.records import RequestRecord, RequestRow, TaskKey
 from airflow_handoff._text import format_count_with_noun
 from airflow_handoff.hitl.fields import Formats
-from airflow_handoff.hitl.guards.graph import UnreadableDag
+from airflow_handoff.hitl.guards.graph import Node, UnreadableDag
+from airflow_handoff.hitl.guards.routing import ItemMatches
 from airflow_handoff.hitl.presentation.result import ENGLISH
 from airflow_handoff.hitl.presentation.status import Reply, Status
 from airflow_handoff.hitl.presentation.text import truncate_at_word
@@ -204,12 +205,7 @@ def _match_map_indexes(record: RequestRecord) -> dict[str, int]:
     while task_id in nodes:
         current_node = nodes[task_id]
         for node in requests:
-            is_matched = node.task_id in items and task_id in items[node.task_id].same
-            if (
-                is_matched
-                or current_node.has_same_groups(node)
-                or (current_node.source and current_node.source == node.source)
-            ):
+            if _has_same_indexes(node, current_node, items.get(node.task_id)):
                 indexes_by_task[node.task_id] = index
         source = nodes.get(current_node.source[0]) if current_node.source else None
         if current_node.source is None or source is None or not source.is_mapped or source.loop:
@@ -221,6 +217,14 @@ def _match_map_indexes(record: RequestRecord) -> dict[str, int]:
         index = source_index
         indexes_by_task[task_id] = index
     return indexes_by_task
+
+
+def _has_same_indexes(request: Node, task: Node, items: ItemMatches | None) -> bool:
+    """Return whether two mapped tasks have each item at the same index, given the first one's record."""
+    if items is not None and task.task_id in items.same:
+        return True
+    has_same_source = task.source is not None and task.source == request.source
+    return has_same_source or task.has_same_groups(request)
 
 
 def _build_stage(request: StoredRequest, formats: Formats, names: DisplayNames) -> Stage:
