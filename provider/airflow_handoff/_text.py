@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import base64
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from datetime import datetime, timezone
 
 
 def decode_unpadded_base64(text: str) -> bytes:
@@ -25,6 +26,21 @@ def format_count_with_noun(count: int, noun: str) -> str:
     if count == 1:
         return f"1 {noun}"
     return f"{count} {noun}s"
+
+
+def format_time_distance(
+    timestamp: datetime, now: datetime | None = None, *, rounding: Callable[[float], int] = int
+) -> str:
+    """Return ``in 3 hours`` or ``3 hours ago``, in the largest unit of which there are at least two.
+
+    :param rounding: It rounds down by default, so that a deadline never seems later than it is.
+    """
+    seconds = (timestamp - (now or datetime.now(timezone.utc))).total_seconds()
+    for unit_seconds, unit in ((86_400, "days"), (3_600, "hours"), (60, "minutes")):
+        if abs(seconds) >= 2 * unit_seconds:
+            number = rounding(abs(seconds) / unit_seconds)
+            return f"in {number} {unit}" if seconds > 0 else f"{number} {unit} ago"
+    return "in a moment" if seconds > 0 else "just now"
 
 
 def abbreviate_names(names: Sequence[str], limit: int) -> str:

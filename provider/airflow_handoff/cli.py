@@ -13,7 +13,7 @@ from typing import Any
 import click
 
 from airflow_handoff.exceptions import EnvironmentUnfit
-from airflow_handoff.output import ErrorHandlingGroup, build_hidden_alias
+from airflow_handoff.output import ErrorHandlingGroup
 
 #: The module, attribute and summary of each command.
 COMMANDS: Mapping[str, tuple[str, str, str]] = {
@@ -56,8 +56,6 @@ COMMANDS: Mapping[str, tuple[str, str, str]] = {
     "wire": ("airflow_handoff.wire.cli", "wire", "Print the wire protocol schema or decode frames."),
     "conformance": ("airflow_handoff.conformance.cli", "conformance", "Run the SDK conformance tests."),
 }
-#: Former command names, which still work but are omitted from the help.
-ALIASES: Mapping[str, str] = {"hand-over": "reassign"}
 #: Help sections, keyed by their first command.
 HEADINGS: Mapping[str, str] = {
     "login": "Human-in-the-loop requests",
@@ -71,23 +69,20 @@ class LazyGroup(ErrorHandlingGroup):
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         """Return the names of all subcommands."""
-        return [*COMMANDS, *ALIASES, *super().list_commands(ctx)]
+        return [*COMMANDS, *super().list_commands(ctx)]
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         """Import and return a subcommand.
 
         :raises EnvironmentUnfit: If a required package is missing.
         """
-        name = ALIASES.get(cmd_name, cmd_name)
-        if name not in COMMANDS:
-            return super().get_command(ctx, name)
-        module, attribute, _ = COMMANDS[name]
+        if cmd_name not in COMMANDS:
+            return super().get_command(ctx, cmd_name)
+        module, attribute, _ = COMMANDS[cmd_name]
         try:
             command: click.Command = getattr(importlib.import_module(module), attribute)
         except ImportError as error:
             raise _build_missing_package_error(cmd_name, error) from error
-        if cmd_name in ALIASES:
-            return build_hidden_alias(command, cmd_name)
         return command
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:

@@ -19,19 +19,6 @@ class InvalidQuestion(HandoffError, ValueError):
     """Raised if the arguments of a request are invalid, at parse time if possible."""
 
 
-class AnswerRefused(HandoffError, ValueError):
-    """Retained so that existing imports work. Handoff does not raise it.
-
-    The client raises ``AnswerRejected`` for an invalid answer.
-
-    :param reasons: The validation errors.
-    """
-
-    def __init__(self, *reasons: str) -> None:
-        super().__init__("; ".join(reasons))
-        self.reasons = reasons
-
-
 class UnknownStateVersion(HandoffError, ValueError):
     """Raised if a pending request was stored by a newer version of Handoff.
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import copy
 import errno
 import io
 import json
@@ -33,14 +32,6 @@ def _remember_json_flag(context: click.Context, _: click.Parameter, as_json: boo
 json_option = click.option(
     "--json", "as_json", is_flag=True, callback=_remember_json_flag, help="Print JSON instead of text."
 )
-
-
-def build_hidden_alias(command: click.Command, name: str) -> click.Command:
-    """Return a copy of a command that has another name and is omitted from the help."""
-    alias = copy.copy(command)
-    alias.name = name
-    alias.hidden = True
-    return alias
 
 
 class ErrorHandlingGroup(click.Group):

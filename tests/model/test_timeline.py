@@ -80,7 +80,7 @@ def test_times_are_in_one_zone(airflow):
     steps = [EscalationStep(after=timedelta(hours=3), users=["dan"])]
     run = Run(airflow, QUORUM, escalation=steps)
     vote(run, "ada")
-    for user, phrase in [("ada", "You approved"), ("dan", "in about 3 hours")]:
+    for user, phrase in [("ada", "You approved"), ("dan", "in 3 hours")]:
         shown = strip_markup(page(run, user, zone="Asia/Tokyo"))
         assert (phrase in shown, "JST" in shown, "UTC" in shown) == (True, True, False)
 

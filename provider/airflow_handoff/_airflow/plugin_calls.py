@@ -14,7 +14,7 @@ from typing import Any, TypedDict
 from airflow_handoff._schema.keys import Call, XCom
 from airflow_handoff.compat import comms
 from airflow_handoff.hitl.delivery.encoding import encode_json
-from airflow_handoff.hitl.question import Respondent, find_json_problems
+from airflow_handoff.hitl.question import Respondent
 
 #: The IDs are sent in an XCom key, which is part of a URL.
 _MAX_IDS_PER_CALL = 50
@@ -24,7 +24,7 @@ class AttemptsInfo(TypedDict):
     """The attempts of a task instance since its last clear."""
 
     ids: list[str]
-    #: The last try before them, if a hook may have changed ``max_tries``. Releases before 0.6 do not send it.
+    #: The last try before them, if a hook may have changed ``max_tries``.
     last_cleared_try: int | None
     #: Whether the audit log reaches back to the first of them.
     log_complete: bool
@@ -43,18 +43,14 @@ class RequesterInfo(TypedDict):
 
 
 class UnprocessedAnswers(TypedDict, total=False):
-    """The answers that a task has not seen. API servers before 0.6 send only ``tickets``."""
+    """The answers that a task has not seen."""
 
     #: How many are waiting to be saved, or are saved and have not been delivered.
     tickets: int
     #: Whether the HITL row has a user's answer.
     is_in_row: bool
-    #: What has happened to the task's requests, without form values. Before 0.8, only the next two are sent.
+    #: What has happened to the task's requests, without form values.
     events: list[dict[str, Any]]
-    #: The users who sent an answer to the current question in time, and have had none saved.
-    turned_away: list[str]
-    #: The users whose objection to an earlier attempt stops the timeout.
-    earlier_objectors: list[str]
 
 
 class LastOpening(TypedDict):
@@ -174,9 +170,8 @@ def fetch_past_events(context: Mapping[str, Any], retries: int | None, *, with_c
     cleared_try_number = find_last_cleared_try(ti, retries)
     if not with_cleared and _is_first_start_since(context, cleared_try_number):
         return []
-    if reply := comms.pull_from_database(ti, f"{Call.PAST_EVENTS}{cleared_try_number}"):
-        return list(reply["events"])
-    return _fetch_list(ti, f"{Call.ANSWERS}{cleared_try_number}")
+    reply = comms.pull_from_database(ti, f"{Call.PAST_EVENTS}{cleared_try_number}")
+    return list(reply["events"]) if reply else []
 
 
 def fetch_cleared_item_events(ti: Any, digest: str) -> list[Any]:
@@ -203,10 +198,8 @@ def fetch_once_results(context: Mapping[str, Any], retries: int | None) -> list[
 
 def record_once_result(ti: Any, name: str, value: Any) -> None:
     """Store a result of ``once()`` in the audit log. This also succeeds without the plugin."""
-    entry = {"name": name, "value": value}
-    # Airflow also stores the XCom, which a database may refuse. API servers before 0.8 cannot read the text.
-    is_storable = not find_json_problems(entry)
-    comms.push_to_database(ti, XCom.ONCE, entry if is_storable else json.dumps(entry))
+    # It is sent as text because Airflow also stores the XCom, and a database refuses some JSON values.
+    comms.push_to_database(ti, XCom.ONCE, json.dumps({"name": name, "value": value}))
 
 
 def fetch_drafts(ti: Any, retries: int | None, round_number: int) -> StoredDrafts | None:
@@ -269,7 +262,7 @@ def find_last_cleared_try(ti: Any, retries: int | None) -> int:
 def fetch_mutated_cleared_try(ti: Any) -> int | None:
     """Return the last try before a clear if a hook may have changed ``max_tries``, or else ``None``."""
     attempts = fetch_attempts(ti)
-    return attempts.get("last_cleared_try") if attempts else None
+    return attempts["last_cleared_try"] if attempts else None
 
 
 def _is_first_start_since(context: Mapping[str, Any], try_number: int) -> bool:

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any
 
 from airflow.sdk.timezone import utcnow
 
-from airflow_handoff._airflow import plugin_calls
 from airflow_handoff._request import arguments, assignees, conditions, questions, uploads
 from airflow_handoff._request.definition import RequestArguments
 from airflow_handoff._schema.formats import MASKED_FORM
@@ -150,15 +149,13 @@ def _is_approved_by_rule(request_args: RequestArguments, context: Context) -> bo
     return conditions.evaluate_condition(condition, context, request_args.read_result)
 
 
-def warn_without_start_check(context: Context, checks_starts: bool | None) -> None:
+def warn_without_start_check(context: Context, checks_starts: bool) -> None:
     """Warn if the API server that workers call lacks the plugin, which the one for users may still have.
 
-    :param checks_starts: What that server has replied to the upsert. If it is ``None``, the server is asked.
+    :param checks_starts: What that server has replied to the upsert.
     """
     if not comms.is_task_running(context) or not context["task"].downstream_task_ids:
         return
-    if checks_starts is None:
-        checks_starts = plugin_calls.is_start_check_enabled(context["ti"])
     if not checks_starts:
         log.warning(
             "The API server that this worker calls does not run Handoff's start check, so a user can get "

@@ -218,7 +218,7 @@ def explain_overruled_users(
     # A rescheduled task begins again in the same try, and can lose that try's answers too.
     is_rescheduled = runner.context.get("task_reschedule_count")
     seen_try = None if is_rescheduled else runner.context["ti"].try_number
-    events = _parse_unprocessed_answers(unprocessed)
+    events = [parse_past_event(record) for record in unprocessed.get("events", ())]
     objections = assess_past_events(events, state, call=runner.call, seen_try=seen_try).against_timeout
     if not objections and timeouts.opened_overdue(state):
         objections = assess_past_events(_fetch_cleared_item_events(runner, state), state).against_timeout
@@ -229,24 +229,6 @@ def explain_overruled_users(
     if policy.callables.get("approve_if") or policy.fields.get("approve_if"):
         explanation += " If the question has changed, approve_if can then decide it without asking."
     return explanation
-
-
-def _parse_unprocessed_answers(unprocessed: plugin_calls.UnprocessedAnswers) -> list[PastEvent]:
-    if "events" in unprocessed:
-        return [parse_past_event(record) for record in unprocessed["events"]]
-    # An API server before 0.8 sends only names.
-    return [
-        PastEvent(
-            Answer(chosen_options=(), respondent=Respondent.from_value(name)),
-            kind="turned_away",
-            is_cleared=is_earlier,
-        )
-        for names, is_earlier in (
-            (unprocessed.get("turned_away", ()), False),
-            (unprocessed.get("earlier_objectors", ()), True),
-        )
-        for name in names
-    ]
 
 
 def restore_votes(runner: Runner, state: RequestState, votes: Sequence[Mapping[str, Any]]) -> RequestState:

@@ -33,12 +33,12 @@ class WrittenRow(NamedTuple):
 
     :param state: The state with the row's actual assignees. Airflow may keep those of an earlier round.
     :param resumed_by_server: Whether the server will resume the task when it is answered.
-    :param checks_starts: Whether the server runs the start check, or ``None`` if it has not said so.
+    :param checks_starts: Whether the server runs the start check.
     """
 
     state: RequestState
     resumed_by_server: bool
-    checks_starts: bool | None
+    checks_starts: bool
 
 
 def write_row(context: Context, state: RequestState, params: Mapping[str, Any], log: Any) -> WrittenRow:
@@ -72,7 +72,7 @@ def write_row(context: Context, state: RequestState, params: Mapping[str, Any], 
     row_people = tuple(Respondent(id=user.id, name=user.name) for user in row_users)
     state = transitions.record_row_assignees(state, row_people)
     flags = getattr(row, "params", None) or {}
-    return WrittenRow(state, RESUMES_KEY in flags, flags.get(CHECKS_STARTS_KEY, {}).get("value"))
+    return WrittenRow(state, RESUMES_KEY in flags, bool(flags.get(CHECKS_STARTS_KEY, {}).get("value")))
 
 
 def _upsert_row(body: str | None, **row: Any) -> Any:

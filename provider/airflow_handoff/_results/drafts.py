@@ -128,7 +128,7 @@ class RoundDrafts:
         if self._stored is None:
             self._stored = plugin_calls.fetch_drafts(self._ti, self._runner.arguments.retries, self._round)
         if self._stored is None:
-            raise DraftUnavailable("the API server has no Handoff plugin, or an earlier release of it")
+            raise DraftUnavailable("the API server has no Handoff plugin")
         return self._stored
 
 

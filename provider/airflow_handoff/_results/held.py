@@ -24,11 +24,11 @@ from airflow_handoff._text import abbreviate_names
 from airflow_handoff.compat import comms, secrets
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import PATCH_FIELDS, digest
-from airflow_handoff.hitl.fields.display import get_default_values
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.presentation.field_changes import BEFORE_FILE_NAME, FieldComparison
 from airflow_handoff.hitl.presentation.result import mask_body
 from airflow_handoff.hitl.question import Answer
+from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.shown_masks import ShownMasks
 from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
 from airflow_handoff.hitl.tables import authors

@@ -120,7 +120,7 @@ class TableProposal:
 
 
 def _compact_key_columns(columns: tuple[str, ...]) -> str | tuple[str, ...] | None:
-    """Store a single column as a string, which earlier releases can read."""
+    """Return a single column as a string, which is how the REST API shows it."""
     if len(columns) == 1:
         return columns[0]
     return columns or None

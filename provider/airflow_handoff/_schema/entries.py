@@ -170,7 +170,7 @@ class Details(_Model):
 
     :param ti_id: The ID of the attempt. Some entries of version 1 lack it.
     :param omitted: The fields that did not fit into the column on MySQL. It also lists masked
-        ``params_input``, so that earlier releases do not take the masks for the answer.
+        ``params_input``, because the masks are not the answer.
     """
 
     event: ClassVar[str] = ""

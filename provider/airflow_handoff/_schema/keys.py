@@ -99,13 +99,10 @@ class Call:
 
     PAST_EVENTS = "handoff_past_events_after_try_"
     CLEARED_ITEM_EVENTS = "handoff_cleared_item_events_"
-    #: The part of the past events that workers and API servers before 0.8 know.
-    ANSWERS = "handoff_votes_after_try_"
     DELEGATIONS = "handoff_current_delegations"
     ONCE_RESULTS = "handoff_done_after_try_"
     DRAFTS = "handoff_drafts_of_"
     UNAVAILABLE_USERS = "handoff_left_among_"
-    TASK_OPTIONS = "handoff_execution_timeout"
     TASK_DETAILS = "handoff_task_details"
     PARAMS = "handoff_params"
     REQUESTER_CONTACTS = "handoff_run_started_by"

@@ -13,16 +13,12 @@ from typing import Any
 
 from airflow_handoff.client.calls import NO_ENDPOINTS_MESSAGE, Call, require_field, send_call
 from airflow_handoff.client.client import HandoffClient
-from airflow_handoff.client.errors import RequestNotFound, ServerUnreachable
+from airflow_handoff.client.errors import RequestNotFound
 from airflow_handoff.client.reference import RequestRef
 
 #: Entries per page.
 PAGE_SIZE = 1000
 Page = list[dict[str, Any]]
-_OUTDATED_SERVER_MESSAGE = (
-    "--full, --until, --search and XLSX exports require a newer Handoff on the API server."
-)
-_NO_ROWS_MESSAGE = "Released rows and changes require a newer Handoff on the API server."
 
 COLUMNS = (
     "when",
@@ -40,26 +36,8 @@ COLUMNS = (
     "channel",
     "digest",
     "for_whom",
-    "door",  # The former name of "channel", retained for existing scripts.
     "requester",
     "question",
-)
-#: Scripts may read CSV by position, so the columns of earlier releases keep theirs and new ones follow.
-_FIRST_FULL_COLUMNS = (
-    "iteration",
-    "decision",
-    "subject",
-    "body",
-    "values",
-    "truncated",
-    "counted",
-    "outcome",
-    "dag_version",
-    "bundle_version",
-    "id",
-    "changes",
-    "files",
-    "arrived_at",
 )
 
 
@@ -67,7 +45,7 @@ def list_full_columns() -> tuple[str, ...]:
     """Return the columns of a full export as CSV."""
     from airflow_handoff.hitl import export  # It imports Pydantic, which would slow down every command.
 
-    names = dict.fromkeys((*COLUMNS, *_FIRST_FULL_COLUMNS, *export.COLUMNS))
+    names = dict.fromkeys((*COLUMNS, *export.COLUMNS))
     return tuple(name for name in names if name != "tables")
 
 
@@ -87,7 +65,7 @@ def fetch_pages(
     :raises RequestNotFound: If the plugin is not loaded.
     """
     filters = {name: value for name, value in filters.items() if value is not None}
-    position: dict[str, Any] = {"offset": 0}
+    position: dict[str, Any] = {}
     has_warned = False
     while None not in position.values():
         try:
@@ -96,13 +74,11 @@ def fetch_pages(
         except RequestNotFound:
             raise RequestNotFound(NO_ENDPOINTS_MESSAGE, status=404) from None
         entries = [
-            _add_request_name_and_channel(entry)
+            _add_request_name(entry)
             for entry in require_field(page, "entries", list)
             if isinstance(entry, Mapping)
         ]
-        if page.get("full") is None and {"full", "until", "search"} & set(filters):
-            raise ServerUnreachable(_OUTDATED_SERVER_MESSAGE)  # It has ignored them.
-        warning = _describe_missing_data(page, wants_rows="rows" in filters)
+        warning = page.get("withheld")
         if warning and not has_warned:
             warn(warning)
             has_warned = True
@@ -111,18 +87,7 @@ def fetch_pages(
         if export_metadata is not None:
             export_metadata |= {name: page.get(name) for name in ("user", "oldest")}
         yield [entry for entry in entries if map_index in (None, entry.get("map_index"))]
-        # Older servers support only offsets.
-        paging_parameter = "cursor" if "next_cursor" in page else "offset"
-        position = {paging_parameter: page.get(f"next_{paging_parameter}")}
-
-
-def _describe_missing_data(page: Mapping[str, Any], *, wants_rows: bool) -> str:
-    sentences = []
-    if page.get("withheld"):
-        sentences.append(page["withheld"])
-    if wants_rows and "user" not in page:  # Servers that can export rows also name the user.
-        sentences.append(_NO_ROWS_MESSAGE)
-    return " ".join(sentences)
+        position = {"cursor": page.get("next_cursor")}
 
 
 def write_json(pages: Iterable[Page]) -> None:
@@ -173,14 +138,13 @@ def write_xlsx(pages: Iterable[Page], filters: Mapping[str, Any], warnings: Sequ
         shutil.copyfileobj(file, sys.stdout.buffer)
 
 
-def _add_request_name_and_channel(entry: Mapping[str, Any]) -> dict[str, Any]:
+def _add_request_name(entry: Mapping[str, Any]) -> dict[str, Any]:
     dag_id, run_id, task_id = (str(entry.get(name) or "") for name in ("dag_id", "run_id", "task_id"))
     map_index = entry.get("map_index")
     if not isinstance(map_index, int):
         map_index = -1
     ref = RequestRef(dag_id, run_id, task_id, map_index, entry.get("iteration"))
-    # Depending on its version, the API server might send only one of "door" and "channel".
-    return {"request": str(ref), "channel": entry.get("door"), "door": entry.get("channel"), **entry}
+    return {"request": str(ref), **entry}
 
 
 def format_csv_row(entry: Mapping[str, Any], columns: Sequence[str] = COLUMNS) -> dict[str, str]:

@@ -574,7 +574,7 @@ def decide_by_key(
     payload: dict[str, Any] = {"approved": approved, "data": dict(data or {})}
     if comment is not None:
         payload["comment"] = comment
-    if final:  # Earlier API servers refuse the field.
+    if final:
         payload["final"] = True
     expected_question = {"try_number": try_number, "digest": digest}
     payload.update({name: value for name, value in expected_question.items() if value is not None})

@@ -94,7 +94,7 @@ def reassign_request(
 @click.option(
     "--until", type=times.Timestamp(end_of_day=True), help="End date (inclusive) or time, in local time."
 )
-@click.option("--revoke", "--end", "end", is_flag=True, help="Revoke the delegation.")
+@click.option("--revoke", is_flag=True, help="Revoke the delegation.")
 @click.option("--list", "show", is_flag=True, help="List active and scheduled delegations.")
 @json_option
 @pass_connection
@@ -105,7 +105,7 @@ def delegate(
     receiver: str | None,
     start: str | None,
     until: str | None,
-    end: bool,
+    revoke: bool,
     show: bool,
     as_json: bool,
 ) -> None:
@@ -119,11 +119,11 @@ def delegate(
             delegations = client.run(list_delegations())
             print_result(delegations, as_json, _format_delegations(delegations))
             return
-        is_creation = until is not None and not end
-        is_revocation = end and until is None and not start
+        is_creation = until is not None and not revoke
+        is_revocation = revoke and until is None and not start
         if receiver is None or not (is_creation or is_revocation):
             raise InvalidUse("Specify --to USER --until TIME, --to USER --revoke, or --list.")
-        if end:
+        if revoke:
             result = client.run(revoke_delegation(delegator, receiver))
             summary = f"{receiver} can no longer answer for {delegator or 'you'}"
         else:

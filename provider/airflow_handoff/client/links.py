@@ -7,7 +7,6 @@ import click
 from airflow_handoff.client import profile
 from airflow_handoff.client.calls import Call, send_call
 from airflow_handoff.client.cli import build_epilog, create_client, json_option, pass_connection, print_result
-from airflow_handoff.output import build_hidden_alias
 
 
 @click.group(epilog="\b\nExample:\n  handoff links revoke carol\n")
@@ -30,6 +29,3 @@ def revoke(connection: profile.Connection, *, user: str, as_json: bool) -> None:
     pending_count = result.get("open_requests")
     summary = f"Revoked all links for {user}. Pending requests assigned to {user}: {pending_count}."
     print_result(result, as_json, summary)
-
-
-links.add_command(build_hidden_alias(revoke, "end"))

@@ -110,8 +110,7 @@ def _format_request_cells(request: Request) -> tuple[str, ...]:
 
 
 def _get_due_time(request: Request) -> Any:
-    """Servers before 0.9 report only the response deadline, even if the Dag run times out first."""
-    return (request.description or {}).get("due_at") or (request.handoff or {}).get("expires_at")
+    return (request.description or {}).get("due_at")
 
 
 def _describe_deadline(request: Request) -> str | None:
@@ -125,7 +124,7 @@ def render_body_text(request: Request) -> str:
 
 
 def _format_status(description: Mapping[str, Any]) -> str:
-    """Return the status in one line. Servers before 0.8 report none."""
+    """Return the status in one line."""
     text = description.get("text", "")
     if notices := [description[name] for name in ("asked_again", "notice") if description.get(name)]:
         return " ".join([f"{text.removesuffix('.')}.", *notices])
@@ -237,7 +236,7 @@ def _describe_events(events: Iterable[Mapping[str, Any]]) -> Iterator[str]:
         comment = f": {event['comment']}" if event["comment"] else ""
         time = times.format_local_time(event["at"])
         yield _sanitize_line(f"{time}  {event['user']} {event['action']}{notes}{comment}")
-        for change in event.get("change_summaries", event["changes"]):  # Servers before 0.10 have none.
+        for change in event["change_summaries"]:
             yield _sanitize_line(f"  {change}")
         if omitted_count := event["change_count"] - len(event["changes"]):
             yield f"  and {omitted_count:,} more"

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-import contextlib
 import re
 from datetime import datetime, timezone
 
 import click
+import msgspec
 
-#: For each unit: the seconds below which it is used, its symbol, and its length in seconds.
-_DURATION_UNITS = ((60, "s", 1), (3_600, "min", 60), (172_800, "h", 3_600), (float("inf"), "d", 86_400))
+from airflow_handoff._text import format_time_distance
+
+_NUMBER = re.compile(r"[-+]?[\d.]+")
+#: As Unix time, a number such as 20270115 would silently stand for a day in 1970.
+_UNIX_TIME = re.compile(r"0|\d{9,}(\.\d*)?")
 
 
 class Timestamp(click.ParamType):  # type: ignore[type-arg] # not generic in older click versions
@@ -35,7 +38,9 @@ class Timestamp(click.ParamType):  # type: ignore[type-arg] # not generic in old
         return self._parse_iso(text).astimezone(timezone.utc)
 
     def _parse_iso(self, text: str) -> datetime:
-        timestamp = datetime.fromisoformat(text.replace("Z", "+00:00"))
+        if _NUMBER.fullmatch(text):
+            raise ValueError(text)
+        timestamp = _parse_datetime(text)
         is_date = len(text) <= len("YYYY-MM-DD")
         if self.end_of_day and is_date:
             return timestamp.replace(hour=23, minute=59, second=59)
@@ -45,22 +50,14 @@ class Timestamp(click.ParamType):  # type: ignore[type-arg] # not generic in old
 class RangeBound(Timestamp):
     """The lower bound of a time filter or, with *end_of_day*, the upper bound. Also accepts Unix time.
 
-    Earlier versions disagreed on whether a value without an offset is UTC or local time. Using the wider
-    range ensures that scripts written for either version lose no rows.
+    A value without an offset may be meant as UTC or as local time. With the wider range, no row is lost.
     """
 
     def _parse_to_utc(self, text: str) -> datetime:
-        from pydantic import TypeAdapter
-
-        candidates = set()
-        with contextlib.suppress(ValueError):
-            if not re.fullmatch(r"\d{9,}(\.\d*)?", text):  # Some Unix times also parse as compact ISO 8601.
-                timestamp = self._parse_iso(text)
-                candidates |= {timestamp, _default_to_utc(timestamp)}
-        if not candidates or text.isdecimal():
-            timestamp = TypeAdapter(datetime).validate_python(text)  # The API server uses the same parser.
-            candidates.add(_default_to_utc(timestamp))
-        candidates = {timestamp.astimezone(timezone.utc) for timestamp in candidates}
+        if _UNIX_TIME.fullmatch(text):
+            return _parse_datetime(text)
+        timestamp = self._parse_iso(text)
+        candidates = {timestamp.astimezone(timezone.utc), _default_to_utc(timestamp).astimezone(timezone.utc)}
         widest = max(candidates) if self.end_of_day else min(candidates)
         if len(candidates) > 1:
             click.echo(
@@ -71,14 +68,19 @@ class RangeBound(Timestamp):
         return widest
 
 
+def _parse_datetime(text: str) -> datetime:
+    from pydantic import TypeAdapter  # It would slow down the commands that take no time.
+
+    return TypeAdapter(datetime).validate_python(text)
+
+
 def parse_timestamp(text: str | None) -> datetime | None:
     """Parse an RFC 3339 timestamp, or return ``None`` if it is invalid."""
     if not text:
         return None
     try:
-        # Python 3.10 does not accept the Z suffix.
-        timestamp = datetime.fromisoformat(text.replace("Z", "+00:00"))
-    except ValueError:
+        timestamp = msgspec.convert(text, datetime)
+    except msgspec.ValidationError:
         return None
     return _default_to_utc(timestamp)
 
@@ -90,17 +92,11 @@ def _default_to_utc(timestamp: datetime) -> datetime:
 
 
 def format_relative_time(text: str | None, now: datetime | None = None) -> str:
-    """Format a timestamp as ``3 min ago`` or ``in 3 min``. Invalid input is returned unchanged."""
+    """Format a timestamp as ``3 minutes ago`` or ``in 3 hours``. Invalid input is returned unchanged."""
     timestamp = parse_timestamp(text)
     if timestamp is None:
         return text or ""
-    seconds = ((now or datetime.now(timezone.utc)) - timestamp).total_seconds()
-    distance_seconds = abs(seconds)
-    unit, unit_seconds = next(
-        (unit, unit_seconds) for limit, unit, unit_seconds in _DURATION_UNITS if distance_seconds < limit
-    )
-    summary = f"{int(distance_seconds // unit_seconds)} {unit}"
-    return f"{summary} ago" if seconds >= 0 else f"in {summary}"
+    return format_time_distance(timestamp, now)
 
 
 def format_local_time(text: str | None) -> str:

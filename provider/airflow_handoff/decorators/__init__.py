@@ -14,8 +14,8 @@ if TYPE_CHECKING:
     from airflow_handoff.compat.taskflow import TaskDecoratorCollection
     from airflow_handoff.decorators import human, runtime
     from airflow_handoff.hitl.rounds import Review, ReviewComment
+    from airflow_handoff.operators.computed import Question
     from airflow_handoff.operators.conversation import AskedAnswer, NotAsking, QuestionsChanged, ask, once
-    from airflow_handoff.operators.taskflow import Question
 
     class _Decorators(TaskDecoratorCollection):
         approval = human.approval
@@ -42,7 +42,7 @@ __all__ = [
 
 def __getattr__(name: str) -> Any:
     if name == "Question":
-        from airflow_handoff.operators.taskflow import Question
+        from airflow_handoff.operators.computed import Question
 
         return Question
     if name in ("Review", "ReviewComment"):

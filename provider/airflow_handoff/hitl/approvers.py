@@ -8,6 +8,7 @@ from typing import Literal
 
 import msgspec
 
+from airflow_handoff._text import format_time_distance
 from airflow_handoff.hitl import CALLBACK_ID
 from airflow_handoff.hitl.policy import Rules, unfilled, unique_users
 from airflow_handoff.hitl.question import Respondent, Vote
@@ -15,8 +16,6 @@ from airflow_handoff.hitl.state import Delegation, RequestState
 
 #: Minimum interval between resolver calls triggered by an unlisted user trying to answer.
 ASSIGNEE_REFRESH_INTERVAL = timedelta(minutes=1)
-_MINUTES_PER_HOUR = 60
-_MINUTES_PER_DAY = 24 * _MINUTES_PER_HOUR
 
 IneligibilityCause = Literal["excluded", "not_assigned", "person"]
 
@@ -282,20 +281,11 @@ def _find_policy_denial(state: RequestState, user: Respondent, now: datetime) ->
     delay_text = "later"
     if state.asked_at is not None:
         # The user's time zone is unknown here, so the time is relative.
-        delay_text = _describe_delay(rules.due(state.asked_at, later_steps[0].after) - now)
+        delay_text = format_time_distance(
+            rules.due(state.asked_at, later_steps[0].after), now, rounding=round
+        )
     text = f"{user.name} cannot answer yet, but may answer {delay_text} if the request is still pending."
     return Ineligible(text, "person")
-
-
-def _describe_delay(delay: timedelta) -> str:
-    minutes = round(delay / timedelta(minutes=1))
-    if minutes >= 2 * _MINUTES_PER_DAY:
-        return f"in about {round(minutes / _MINUTES_PER_DAY)} days"
-    if minutes >= 2 * _MINUTES_PER_HOUR:
-        return f"in about {round(minutes / _MINUTES_PER_HOUR)} hours"
-    if minutes >= 2:
-        return f"in about {minutes} minutes"
-    return "in about 1 minute"
 
 
 def join_with_and(items: Sequence[str]) -> str:

@@ -16,8 +16,6 @@ from airflow_handoff.exceptions import EnvironmentUnfit
 Weekday = Literal["mon", "tue", "wed", "thu", "fri", "sat", "sun"]
 _WEEKDAYS: tuple[Weekday, ...] = get_args(Weekday)
 _DAY = timedelta(days=1)
-#: Smaller numbers, such as 900 or 1730, are more likely a time of day than seconds since midnight.
-_MIN_SECONDS = 3600
 #: Public holidays are stored with a request for this many years after the current one.
 _YEARS_AHEAD = 2
 
@@ -59,11 +57,9 @@ class BusinessHours(BaseModel):
     @field_validator("start", "end", mode="before")
     @classmethod
     def _read_time(cls, value: object) -> object:
-        """Read a small number as an hour, and a larger one as seconds since midnight, as Pydantic does."""
+        """Read a number as an hour. Pydantic would take it for seconds since midnight."""
         if isinstance(value, time):
             return value
-        if isinstance(value, int | float) and _MIN_SECONDS <= value < _DAY.total_seconds():
-            return (datetime.min + timedelta(seconds=value)).time()
         match = None
         if type(value) in (int, str):
             match = re.fullmatch(r"([0-9]{1,2})(:[0-9]{2}.*)?", str(value).strip())

@@ -61,12 +61,8 @@ class DelegationGrant(BaseModel):
         return (self.start or now) <= now < self.until
 
     def serialize(self) -> dict[str, Any]:
-        """Serialize it in the oldest format that fits."""
-        if self.start is None:
-            return self.model_dump(mode="json", by_alias=True, exclude={"start"})
-        entry = self.model_dump(mode="json", by_alias=True)
-        end = entry.pop("until")
-        return {"version": 2, "end": end, **entry}
+        """Return its entry in the Variable."""
+        return self.model_dump(mode="json", by_alias=True)
 
     def to_request_delegations(self, state: RequestState) -> tuple[Delegation, ...]:
         """Return the entries to store in *state*, identifying the delegator the same way as the request.

@@ -103,8 +103,8 @@ def extract_answer(event: Mapping[str, Any]) -> Answer:
     params = event.get("params_input") or {}
     fields = json.loads(params) if isinstance(params, str) else params
     # Convert via a string, because Airflow 3.1 passes a datetime subclass that would be stored as such.
-    text = str(event.get("responded_at") or "").replace("Z", "+00:00")
-    responded_at = datetime.fromisoformat(text) if text else None
+    text = str(event.get("responded_at") or "")
+    responded_at = msgspec.convert(text, datetime) if text else None
     if responded_at is not None and responded_at.tzinfo is None:
         responded_at = responded_at.replace(tzinfo=timezone.utc)
     return Answer(

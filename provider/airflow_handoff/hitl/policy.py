@@ -101,10 +101,6 @@ class Excluded(_Rule):
         """Match *user* by ID or name, because Airflow records only the name of the triggering user."""
         return bool(_normalize_identifiers(user) & _normalize_identifiers(self.person))
 
-    def means(self, user: Respondent) -> bool:
-        """Call :meth:`matches`, under its former name."""
-        return self.matches(user)
-
 
 class Rules(_Rule):
     """A resolved, JSON-serializable policy.

@@ -171,7 +171,7 @@ class Answer(BaseModel):
 
     @model_serializer(mode="wrap")
     def _omit_unused_fields(self, serialize: SerializerFunctionWrapHandler):  # type: ignore[no-untyped-def]
-        """Keep other answers as earlier releases wrote them. A return type would replace the JSON Schema."""
+        """Leave out the fields that few answers use. A return type would replace the JSON Schema."""
         fields = serialize(self)
         for name in self._list_unused_fields():
             fields.pop(name, None)
@@ -179,11 +179,6 @@ class Answer(BaseModel):
 
     def _list_unused_fields(self) -> tuple[str, ...]:
         return () if self.final else ("final",)
-
-    @property
-    def door(self) -> str | None:
-        """The older name of ``channel``."""
-        return self.channel
 
     @property
     def approved(self) -> bool:

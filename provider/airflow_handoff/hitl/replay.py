@@ -11,10 +11,9 @@ from typing import Any, TypedDict
 
 from airflow_handoff._schema import formats
 from airflow_handoff.hitl.digest import hash_value
-from airflow_handoff.hitl.question_parts import MAX_DEPTH, find_json_problems, has_huge_number
 
 _EXACT_COPY_KEY = "conversation"
-#: The resume argument with the questions of each finished ``once``.
+#: The resume argument in which 0.11 and 0.12 stored the questions of each finished ``once``.
 PASSED_KEY = "passed"
 
 
@@ -55,55 +54,19 @@ class Progress(TypedDict):
 
 
 def serialize_progress(progress: Progress) -> dict[str, Any]:
-    """Return the resume kwargs, which keep the keys of format version 1.
+    """Return the resume kwargs.
 
-    They repeat the answers and the results of ``once`` as text, because databases reorder the keys of JSON
+    The answers and the results of ``once`` are stored as text, because databases reorder the keys of JSON
     objects and rewrite numbers. A question that shows such a value would otherwise change.
-
-    The questions of a finished ``once`` are stored apart. After a rollback, an earlier release would
-    otherwise give their answers to the next questions.
     """
-    finished_names = {hash_name(name) for name in progress["done"]}
-    answered = []
-    passed = []
-    for index, record in enumerate(progress["answered"]):
-        if is_inside_once(record, finished_names):
-            passed.append({"index": index, "record": record})
-        else:
-            answered.append(record)
-    answers = [record["answer"] for record in answered]
-    exact_copy = {"version": _choose_format_version(progress), "answers": answers, "done": progress["done"]}
-    kwargs = {
-        **progress,
-        "answered": answered,
-        "done": _make_storable(progress["done"]),
+    answers = [record["answer"] for record in progress["answered"]]
+    exact_copy = {"version": formats.CONVERSATION.version, "answers": answers, "done": progress["done"]}
+    return {
+        "answered": progress["answered"],
+        "asked": progress["asked"],
+        "known": progress["known"],
         _EXACT_COPY_KEY: json.dumps(exact_copy),
     }
-    if passed:
-        kwargs[PASSED_KEY] = json.dumps({"version": formats.PASSED_QUESTIONS.version, "questions": passed})
-    return kwargs
-
-
-def _choose_format_version(progress: Progress) -> int:
-    """Return the oldest version that fits, so that 0.7.0 refuses only what it would misread."""
-    has_twins = any("twins" in record for record in (*progress["answered"], progress["asked"]))
-    has_only_answers = all(event.keys().isdisjoint({"kind", "lacks_values"}) for event in progress["known"])
-    return 2 if has_only_answers and not has_twins else formats.CONVERSATION.version
-
-
-def _make_storable(value: Any, depth: int = 0) -> Any:
-    """Return the results of ``once`` for releases that do not read the exact copy.
-
-    A value that a database or Airflow's serializer would refuse or change becomes its JSON text, and such a
-    key is left out.
-    """
-    if isinstance(value, dict) and depth < MAX_DEPTH:
-        keys = [key for key in value if not find_json_problems({key: None})]
-        return {key: _make_storable(value[key], depth + 1) for key in keys}
-    if isinstance(value, list) and depth < MAX_DEPTH:
-        return [_make_storable(item, depth + 1) for item in value]
-    is_storable = depth < MAX_DEPTH and not find_json_problems(value) and not has_huge_number(value)
-    return value if is_storable else json.dumps(value)
 
 
 def parse_progress(kwargs: Mapping[str, Any]) -> Progress:

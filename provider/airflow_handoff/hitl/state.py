@@ -405,7 +405,6 @@ class RequestState(_FrozenModel):
     # Aliases are the names in the stored format.
     model_config = ConfigDict(populate_by_name=True, serialize_by_alias=True)
 
-    version: int = 1
     approval_key: str
     kind: RequestKind
     question: Question
@@ -491,48 +490,13 @@ class RequestState(_FrozenModel):
 
     def to_kwargs(self) -> dict[str, Any]:
         """Return the resume kwargs: JSON values only, under the key ``handoff``."""
-        omitted: dict[str, Any] = {}
-        if self.result is None:
-            omitted["result"] = True
-        elif self.table is None:
-            omitted["result"] = {"table"}
-        if self.result_round == 1:
-            omitted["result_round"] = True
-        for name in (
-            "masked_form",
-            "first_asked_at",
-            "reminded_at",
-            "turned_away",
-            "dag_params",
-            "revisions",
-        ):
-            if not getattr(self, name):
-                omitted[name] = True
-        if self.routing is None:
-            omitted.update(routing=True, routing_dag_version=True)
-        if not self.attachments:
-            omitted["attachments"] = True
         return {
             HANDOFF_KEY: {
-                **self.model_dump(mode="json", exclude=omitted),
-                "version": self._choose_format_version(),
+                **self.model_dump(mode="json"),
+                "version": STATE_VERSION,
                 "fields": list(self.question.form),  # PostgreSQL does not keep the order of a mapping.
             }
         }
-
-    def _choose_format_version(self) -> int:
-        """Return the oldest version that fits, so that earlier releases refuse only what they cannot run."""
-        if self.result and self.result.attached:
-            return 6
-        if self.table and len(self.table.key_columns) > 1:
-            return 5
-        if self.files:
-            return 4
-        if self.result_round > 1 or (self.result and self.result.is_private):
-            return 3
-        if self.slack_members or (self.policy and (self.policy.business_hours or self.policy.supersede)):
-            return 2
-        return 1
 
     @classmethod
     def from_kwargs(

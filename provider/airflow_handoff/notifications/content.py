@@ -17,8 +17,10 @@ from airflow_handoff.hitl.presentation.description import Description
 from airflow_handoff.hitl.presentation.rounds import describe_objection
 from airflow_handoff.hitl.presentation.text import escape_markdown, truncate_at_word
 from airflow_handoff.hitl.question import APPROVED_OUTCOMES, Respondent, Vote, drop_comment
+from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.state import InvalidAnswer, RequestState
 from airflow_handoff.hitl.tables import authors
+from airflow_handoff.hitl.tables.correction import Redact
 from airflow_handoff.hitl.vote_rounds import find_starting_vote, list_current_votes, list_starting_rejections
 from airflow_handoff.hitl.votes import describe_cast_votes, explain_unneeded_approval
 
@@ -66,7 +68,7 @@ def select_webhook_body(state: RequestState, message_body: str, *, is_shared: bo
     return result.mask_body(body, state.result)
 
 
-def build_masker(state: RequestState) -> display.Redact:
+def build_masker(state: RequestState) -> Redact:
     """Return the form's masker for this task process."""
     return masking.build_form_masker(secrets.redact_in_task, state.question.form, state)
 
@@ -97,7 +99,7 @@ def render_form_values(state: RequestState, event: Mapping[str, Any]) -> str:
         return ""
     form = state.question.form
     shown_result = state.result
-    values = event.get("values") or display.get_default_values(form)
+    values = event.get("values") or get_default_values(form)
     is_open = "outcome" not in event and event["event"] != "cancelled"
     repeats_result = _form_repeats_result(state)
     omitted = result.get_correction_field_names(state)

@@ -34,8 +34,6 @@ if TYPE_CHECKING:
     from airflow.sdk import Context
     from typing_extensions import Unpack
 
-escaped = slack.escaped  # Part of this module's public API.
-
 #: Slack's limits on a header, the number of buttons and a button's URL.
 MAX_HEADER = 150
 MAX_BUTTONS = 24
@@ -165,7 +163,7 @@ class RequestSlackMessage(RequestNotifier):
         if len(notification.link) > MAX_LINK or (is_custom and not self.interactive):
             text = self._render_within_limit(notification, context, MAX_MESSAGE)
             warning = build_forwarding_warning(is_custom and notification.signed)
-            return {"text": escaped("\n".join([text, *warning]))}
+            return {"text": slack.escaped("\n".join([text, *warning]))}
         full_body = notification.body
         if is_custom:
             body = self._render_for_recipient(self.text, notification, context)
@@ -189,7 +187,7 @@ class RequestSlackMessage(RequestNotifier):
             actions["elements"] = [*answer_buttons, page_button]
         if len(json.dumps([*content, actions], ensure_ascii=False)) > MAX_BLOCKS:
             actions["elements"] = [page_button]
-        return {"text": escaped(preview), "blocks": [*content, actions]}
+        return {"text": slack.escaped(preview), "blocks": [*content, actions]}
 
     def _call_api(self, method: str, message: dict[str, Any]) -> Any:
         with require_provider("Slack"):

@@ -27,8 +27,6 @@ if TYPE_CHECKING:
     from airflow.sdk import Context
     from typing_extensions import Unpack
 
-MAX_PAUSE = http.MAX_PAUSE_SECONDS  # Part of this module's public API.
-
 #: The entry in the request's threads from which its message IDs are derived.
 _NAMESPACE = "webhook:namespace"
 

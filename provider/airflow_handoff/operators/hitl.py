@@ -190,7 +190,7 @@ class HITLOperator(attributes.BaseHITLOperator):
     params: ParamsDict
     #: The current request, for use by notifiers.
     current_request: RequestState | None = None
-    #: The template fields that identify a task, and from which earlier API servers read its rules.
+    #: The template fields by which the API server identifies a task.
     _read_by_server: ClassVar[Sequence[str]] = ("approval_key",)
 
     def __init_subclass__(cls, **kwargs: Any) -> None:

@@ -7,6 +7,8 @@ forwarded to the supervisor of the Python task.
 
 from __future__ import annotations
 
+import msgspec
+
 from airflow_handoff.compat.versions import require_airflow
 
 require_airflow("airflow_handoff.operators.runtime")
@@ -271,9 +273,7 @@ class ExternalRuntimeOperator(ReschedulableOperator):
 
 
 def _parse_datetime(value: object) -> datetime:
-    if isinstance(value, datetime):
-        return value
-    return datetime.fromisoformat(str(value).replace("Z", "+00:00"))
+    return msgspec.convert(str(value), datetime)
 
 
 class _ResultCapture:

@@ -30,8 +30,7 @@ from airflow_handoff.compat.taskflow import DecoratedOperator, task_decorator_fa
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.policy_fields import CONTINUE
 from airflow_handoff.operators.calls import refuse_calls_in_tasks
-from airflow_handoff.operators.computed import Computed, convert_form_to_params
-from airflow_handoff.operators.computed import Question as Question
+from airflow_handoff.operators.computed import Computed, Question, convert_form_to_params
 from airflow_handoff.operators.hitl import (
     ApprovalOperator,
     HITLBranchOperator,
@@ -48,12 +47,6 @@ if TYPE_CHECKING:
     from airflow_handoff.operators.function_requests import FunctionRequest, ResultRequest
     from airflow_handoff.operators.keywords import Form
 
-#: The XCom that stores the function's result while it is pending approval, and after a rejection.
-RESULT_KEY = keys.XCom.PENDING_RESULT
-#: The XCom that lists the reviewer's corrections, with each field's value before and after.
-DIFF_KEY = keys.DIFF
-#: The XCom that lists the rows that were excluded from a table.
-EXCLUDED_KEY = keys.EXCLUDED
 _FORM_AND_PARAMS_ERROR = (
     '"form" and "params" both describe the form. Move the fields from "params" into "form".'
 )
@@ -278,7 +271,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
     def _build_records(self, state: RequestState, answer: Answer) -> dict[str, Any]:
         records = super()._build_records(state, answer)
         if self.APPROVE in answer.chosen_options:  # An empty result has no table that pushes these.
-            records |= {DIFF_KEY: {}, EXCLUDED_KEY: []}
+            records |= {keys.DIFF: {}, keys.EXCLUDED: []}
         return records
 
 

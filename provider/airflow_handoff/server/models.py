@@ -12,7 +12,6 @@ from pydantic import (
     StrictBool,
     StrictInt,
     StrictStr,
-    computed_field,
     create_model,
     model_serializer,
 )
@@ -443,12 +442,6 @@ class AuditEntry(_IterationModel):
     requester: str | None = Field(None, description="The user who triggered the Dag run.")
     question: dict[str, Any] | None = Field(None, description="The recorded subject, body and form values.")
 
-    @computed_field(description="An alias of `channel`, kept for compatibility.")  # type: ignore[prop-decorator]
-    @property
-    def door(self) -> str | None:
-        """The same as ``channel``."""
-        return self.channel
-
 
 _FULL_FIELDS: dict[str, Any] = {
     name: (column.annotation, Field(description=column.description))
@@ -471,7 +464,7 @@ class Audit(BaseModel):
     next_cursor: str | None = Field(
         None, description="A faster alternative to the offset. Pages read by cursor can be short or empty."
     )
-    full: bool = Field(False, description="Whether `full` was requested. Older servers omit this field.")
+    full: bool = Field(False, description="Whether `full` was requested.")
     withheld: str | None = Field(
         None, description="Names the Dags for which only the caller's answers are listed."
     )

@@ -173,11 +173,7 @@ def _parse_timestamp(value: object) -> datetime | None:
     try:
         timestamp = msgspec.convert(value, datetime)
     except msgspec.ValidationError:
-        try:
-            # Python 3.11 and later also accept ISO 8601 formats outside RFC 3339.
-            timestamp = datetime.fromisoformat(value)
-        except ValueError:
-            return None
+        return None
     if timestamp.tzinfo is None:
         return timestamp.replace(tzinfo=timezone.utc)
     return timestamp

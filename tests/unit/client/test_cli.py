@@ -384,9 +384,9 @@ def test_time_formats(server: ScriptedServer, monkeypatch: pytest.MonkeyPatch) -
     monkeypatch.setenv("TZ", "Asia/Tokyo")
     time.tzset()
     try:
-        assert "3 min ago" in run("pending").output
+        assert "3 minutes ago" in run("pending").output
         shown = run("show", "expenses/run-1/review").output
-        assert f"{asked + timedelta(hours=9):%Y-%m-%d %H:%M:%S} JST (3 min ago)" in shown
+        assert f"{asked + timedelta(hours=9):%Y-%m-%d %H:%M:%S} JST (3 minutes ago)" in shown
     finally:
         monkeypatch.delenv("TZ")
         time.tzset()
@@ -402,8 +402,8 @@ def test_vote_does_not_reset_request_age(server: ScriptedServer) -> None:
     voted = {**detail(created_at=again), "handoff": {"asked_at": first, "digest": "d"}}
     server.details = [voted]
     server.script("GET", ANSWER, httpx.Response(200, json=voted))
-    assert "1 h ago" in run("pending").output
-    assert "(1 h ago)" in run("show", "expenses/run-1/review").output
+    assert "90 minutes ago" in run("pending").output
+    assert "(90 minutes ago)" in run("show", "expenses/run-1/review").output
     entry = json.loads(run("pending", "--json").output)[0]
     assert (entry["asked_at"], entry["created_at"]) == (first, again)
 
@@ -475,12 +475,12 @@ ENTRY = {
 
 def test_audit_pages_are_followed_and_printed(server: ScriptedServer) -> None:
     """The output has all pages, and --since is forwarded."""
-    first = httpx.Response(200, json={"entries": [ENTRY], "next_offset": 500})
+    first = httpx.Response(200, json={"entries": [ENTRY], "next_cursor": "5-1"})
     last = httpx.Response(200, json={"entries": [{**ENTRY, "who": "grace"}], "next_offset": None})
     server.script("GET", "/handoff/v1/audit", first, last)
     entries = json.loads(run("audit", "--since", "2026-01-01T00:00:00Z", "--json").output)
     assert [entry["who"] for entry in entries] == ["ada", "grace"]
-    assert [call.url.params["offset"] for call in server.calls] == ["0", "500"]
+    assert [call.url.params.get("cursor") for call in server.calls] == [None, "5-1"]
     assert server.calls[0].url.params["since"] == "2026-01-01T00:00:00+00:00"
 
 
@@ -508,18 +508,8 @@ def test_csv_is_text_in_a_spreadsheet_that_splits_at_semicolons(server: Scripted
     assert [cell for cell in cells if cell.startswith(("=", "@", "-"))] == []
 
 
-@pytest.mark.parametrize("sent", ["door", "channel"])
-def test_both_csv_column_names_are_written(server: ScriptedServer, sent: str) -> None:
-    """Both column names work with any server version."""
-    entry = {(sent if name == "channel" else name): value for name, value in ENTRY.items()}
-    page = httpx.Response(200, json={"entries": [entry], "next_offset": None})
-    server.script("GET", "/handoff/v1/audit", page)
-    (row,) = csv.DictReader(io.StringIO(run("audit", "--format", "csv").output))
-    assert (row["channel"], row["door"]) == ("approve", "approve")
-
-
 def test_full_audit_in_every_format(server: ScriptedServer) -> None:
-    """The CSV keeps the order of its earlier columns, and the workbook notes what is withheld."""
+    """The CSV begins with the usual columns, and the workbook notes what is withheld."""
     entry = {
         **ENTRY,
         "run_id": "0018",
@@ -537,16 +527,8 @@ def test_full_audit_in_every_format(server: ScriptedServer) -> None:
     assert (cells["Run"], cells["Comment"], cells["Counted"]) == ("0018", "=HYPERLINK(1)", "no")
     about = dict(sheets["About"])
     assert (about["Search"], about["Decisions: rows"]) == ("Müller", 1)
-    assert about["Incomplete"].startswith("Only yours. Released rows and changes require a newer Handoff")
+    assert about["Incomplete"] == "Only yours."
     assert {call.url.params["full"] for call in server.calls} == {"true"}
-
-
-@pytest.mark.parametrize("option", ["--full", "--until=2026-01-01T00:00Z", "--search=x", "--format=xlsx"])
-def test_audit_fails_if_the_server_ignores_an_option(server: ScriptedServer, option: str) -> None:
-    """Older servers ignore unknown parameters."""
-    server.script("GET", "/handoff/v1/audit", httpx.Response(200, json={"entries": [ENTRY]}))
-    result = run("audit", option)
-    assert (result.exit_code, result.stdout) == (7, "")
 
 
 def test_audit_reports_missing_plugin(server: ScriptedServer) -> None:

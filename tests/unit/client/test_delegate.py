@@ -38,8 +38,7 @@ def test_until_date_includes_the_whole_day(server: ScriptedServer) -> None:
     assert json.loads(server.calls[-1].content) == {"to": "bob", "until": "2026-12-24T23:59:59+00:00"}
 
 
-@pytest.mark.parametrize("flag", ["--revoke", "--end"])
-def test_list_and_revoke_delegations(server: ScriptedServer, flag: str) -> None:
+def test_list_and_revoke_delegations(server: ScriptedServer) -> None:
     """As a table, as JSON, and one at a time."""
     listed = httpx.Response(200, json={"delegations": [ONE]})
     server.script("GET", PATH, listed, listed, httpx.Response(200, json={"delegations": []}))
@@ -47,17 +46,16 @@ def test_list_and_revoke_delegations(server: ScriptedServer, flag: str) -> None:
     assert json.loads(run("delegate", "--list", "--json").output) == [ONE]
     assert "No active" in run("delegate", "--list").output
     server.script("POST", f"{PATH}/end", httpx.Response(200, json={"open_requests": 1}))
-    ended = run("delegate", "--from", "ada", "--to", "bob", flag)
+    ended = run("delegate", "--from", "ada", "--to", "bob", "--revoke")
     assert ended.exit_code == 0
     assert json.loads(server.calls[-1].content) == {"from": "ada", "to": "bob"}
 
 
-@pytest.mark.parametrize("command", ["reassign", "hand-over"])
-def test_reassign(server: ScriptedServer, command: str) -> None:
+def test_reassign(server: ScriptedServer) -> None:
     """Covers the caller, another assignee, and a mapped task in a loop."""
     path = "/handoff/v1/dags/d/runs/r/requests/ask/hand-over"
     server.script("POST", path, httpx.Response(200, json={"from": "ada", "to": "bob"}))
-    taken = run(command, "d/r/ask/3/iteration=2", "--to", "bob", "--note", "his order")
+    taken = run("reassign", "d/r/ask/3/iteration=2", "--to", "bob", "--note", "his order")
     assert "d/r/ask/3/iteration=2 from ada to bob" in taken.output
     assert json.loads(server.calls[-1].content) == {"to": "bob", "note": "his order"}
     assert dict(server.calls[-1].url.params) == {"map_index": "3", "iteration": "2"}
@@ -68,7 +66,7 @@ def test_reassign(server: ScriptedServer, command: str) -> None:
     [
         ([], "--until"),
         (["--to", "bob"], "--until"),
-        (["--to", "bob", "--until", "2026-12-24", "--end"], "--until"),
+        (["--to", "bob", "--until", "2026-12-24", "--revoke"], "--until"),
         (["--to", "bob", "--until", "Christmas"], "expected a date or a time"),
     ],
 )

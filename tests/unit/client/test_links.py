@@ -11,7 +11,7 @@ from tests.unit.client.scripted_server import ScriptedServer
 PATH = "/handoff/v1/links/end"
 
 
-def test_revoke_and_its_alias(server: ScriptedServer) -> None:
+def test_revoke(server: ScriptedServer) -> None:
     """The output names the user and the number of pending requests. A denied call exits with 3."""
     ended = {"person": "carol", "ended_at": "2026-12-24T09:00:00Z", "open_requests": 2}
     refused = httpx.Response(403, json={"detail": "Only carol, or somebody who may edit Variables, can."})
@@ -19,7 +19,7 @@ def test_revoke_and_its_alias(server: ScriptedServer) -> None:
     result = run("links", "revoke", "carol")
     assert "carol: 2" in result.output
     assert json.loads(server.calls[-1].content) == {"person": "carol"}
-    assert json.loads(run("links", "end", "carol", "--json").output) == ended
-    denied = run("links", "end", "carol")
+    assert json.loads(run("links", "revoke", "carol", "--json").output) == ended
+    denied = run("links", "revoke", "carol")
     assert (denied.exit_code, "edit Variables" in denied.output) == (3, True)
-    assert "handoff links revoke carol" in run("links", "end", "--help").output
+    assert "handoff links revoke carol" in run("links", "revoke", "--help").output

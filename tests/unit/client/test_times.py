@@ -51,7 +51,7 @@ def test_ambiguous_time_uses_the_wider_range(server, zone, option, value, sent, 
     assert (sent in result.stderr) == warns
 
 
-@pytest.mark.parametrize("value", ["yesterday", "", "9" * 30, "0001-01-01T00:00+14:00"])
+@pytest.mark.parametrize("value", ["yesterday", "", "20270115", "9" * 30, "0001-01-01T00:00+14:00"])
 def test_invalid_time_is_a_usage_error(server, value):
     """The server is not called."""
     assert run("audit", "--since", value).exit_code == 2

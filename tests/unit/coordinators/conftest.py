@@ -45,8 +45,8 @@ class FakeApi:
     conf: dict[str, Any] = field(default_factory=dict)
     #: The task's ``execution_timeout`` and then its ignored options, or None if the plugin is not installed.
     limit: list[float | None] | None = field(default_factory=lambda: [None])
-    #: The tasks that expand over the result, or None for a plugin before 0.7.
-    mapped_dependents: list[str] | None = field(default_factory=list)
+    #: The tasks that expand over the result.
+    mapped_dependents: list[str] = field(default_factory=list)
     #: The values of all state stores, by key.
     state: dict[str, Any] = field(default_factory=dict)
     refuse: dict[str, tuple[int, Any]] = field(default_factory=dict)
@@ -85,7 +85,7 @@ class FakeApi:
             return httpx.Response(422, json={"detail": "task_outlets: a list was expected"})
         if path.startswith("/store/"):
             return self._access_state(request, body)
-        if path.endswith("/handoff_task_details") and self.limit and self.mapped_dependents is not None:
+        if path.endswith("/handoff_task_details") and self.limit:
             timeout, *ignored = self.limit
             details = {
                 "timeout_seconds": timeout,
@@ -118,8 +118,6 @@ class FakeApi:
             return self._found(
                 self.connections, path.split("/")[2], lambda key, value: {"conn_id": key, **value}
             )
-        if path.endswith("/handoff_execution_timeout") and self.limit is not None:
-            return httpx.Response(200, json={"key": "handoff_execution_timeout", "value": self.limit})
         if path.endswith("/slice"):
             return httpx.Response(200, json=self.mapped_xcoms)
         if path.startswith("/xcoms/") and request.method != "DELETE":

@@ -495,13 +495,6 @@ def test_deadline(stage: Any, retry: bool) -> None:
     assert any("execution_timeout of 0.7 s" in line for line in result.lines("error"))
 
 
-def test_timeout_from_an_api_server_before_0_7(stage: Any) -> None:
-    """It has only the call for the timeout."""
-    stage.api.limit = [0.5]
-    stage.api.mapped_dependents = None
-    assert "execution_timeout of 0.5 s" in stage.script("time.sleep(600)", kill_grace=0.5).text
-
-
 def test_deadline_of_the_bundle(stage: Any) -> None:
     """The bundle's timeout overrides the coordinator's."""
     result = stage.script("time.sleep(600)", execution_timeout=300, launch={"execution_timeout": 0.5})

@@ -215,7 +215,13 @@ def test_task_that_airflow_terminates_does_not_wait_for_the_backend(scripted):
 
 def test_internal_keys_bypass_the_backend(scripted):
     """The outcome of an approval does not, because the operator pushes it through the backend."""
-    names = ["skipmixin_key", keys.XCom.ROUTING, keys.Call.PARAMS, f"{keys.Call.ANSWERS}1", keys.XCom.OUTCOME]
+    names = [
+        "skipmixin_key",
+        keys.XCom.ROUTING,
+        keys.Call.PARAMS,
+        f"{keys.Call.PAST_EVENTS}1",
+        keys.XCom.OUTCOME,
+    ]
     scripted.script(f"""
         for key in {names}:
             set_xcom("x", key)

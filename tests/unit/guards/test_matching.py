@@ -152,7 +152,3 @@ def test_record_of_a_later_release_is_refused(record):
     stored = record.serialize()
     with pytest.raises(FormatTooNew):
         record.parse({**stored, "version": stored["version"] + 1})
-
-
-def test_plain_rejection_can_be_read_by_earlier_api_servers():
-    assert Routing(frozenset({"pay"})).serialize()["version"] == 1

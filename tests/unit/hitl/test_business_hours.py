@@ -20,7 +20,6 @@ NIGHT: dict[str, Any] = {"start": "22:00", "end": "06:00", "weekdays": ["sat"]}
     [
         pytest.param(OFFICE, "01-15 16:00+01", 2, "01-18 10:00+01", id="weekend"),
         pytest.param(OFFICE, "01-14 20:00+01", 8, "01-15 17:00+01", id="after hours"),
-        pytest.param({"start": 32400, "end": 61200.0}, "01-15 16:00+01", 2, "01-18 10:00+01", id="seconds"),
         pytest.param({**OFFICE, "start": "09:00+01:00"}, "07-16 16:00+02", 2, "07-19 10:00+02", id="offset"),
         pytest.param({}, "01-15 16:00+01", 24, "01-18 16:00+01", id="whole days"),
         pytest.param({"holidays": ["2027-01-18"]}, "01-15 16:00+01", 24, "01-19 16:00+01", id="day off"),

@@ -61,13 +61,13 @@ def test_excluded_user_cannot_delegate() -> None:
     assert delegators(asking(BY_NAME, out="ada")) == ["ada"], "the answer is refused, with the reason"
 
 
-def test_earlier_releases_ignore_a_scheduled_delegation() -> None:
-    """They require ``until`` and ignore unknown keys, so they would otherwise apply it at once."""
+def test_a_scheduled_delegation_is_read_in_both_formats() -> None:
+    """Releases up to 0.12 stored its ``until`` as ``end``."""
     scheduled = AWAY.model_copy(update={"start": NOW + HOUR / 2})
     stored, immediate = json.loads(text := serialize_delegations([scheduled, AWAY]))
-    assert (stored["version"], "until" in stored) == (2, False)
-    assert set(immediate) == {"from", "to", "until", "from_id", "from_email", "by", "at"}
     assert parse_delegations(text) == (scheduled, AWAY)
+    end = stored.pop("until")
+    assert parse_delegations([{**stored, "version": 2, "end": end}]) == (scheduled,)
     active = [
         bool(select_for_request([scheduled], asking(BY_NAME), NOW + HOUR * part)) for part in (0, 0.5, 1)
     ]

@@ -11,7 +11,6 @@ from airflow_handoff._schema.formats import FormatTooNew
 from airflow_handoff._store.audit_log import LogEntry, require_supported_format
 from airflow_handoff.hitl import delegation
 from airflow_handoff.hitl.delivery import callback, revocations, token
-from airflow_handoff.hitl.state import RequestState
 
 KEY, NOW = "a-key-for-tests-only", datetime.now(timezone.utc)
 
@@ -34,25 +33,3 @@ def test_later_version_is_reported(read):
     """It must not look like empty or corrupt data."""
     with pytest.raises(FormatTooNew, match="version 9"):
         read('{"version": 9}')
-
-
-@pytest.mark.parametrize(
-    ("added", "version"),
-    [
-        ({}, 1),
-        ({"policy": {}}, 1),
-        ({"policy": {"supersede": True}}, 2),
-        ({"slack_members": [["U1", "ada"]]}, 2),
-    ],
-)
-def test_request_state_is_upgraded_only_if_it_uses_new_fields(added, version):
-    """Workers of earlier releases can still resume all other requests."""
-    stored = {
-        "version": 1,
-        "approval_key": "a",
-        "kind": "hitl",
-        "question": {"subject": "Go?", "options": ["OK"]},
-    }
-    written = RequestState.from_kwargs({"handoff": stored | added}).to_kwargs()
-    assert written["handoff"]["version"] == version
-    assert RequestState.from_kwargs(written).to_kwargs() == written

@@ -189,7 +189,7 @@ def test_very_deep_input_is_invalid_without_recursion() -> None:
 
 
 def test_channel_accepts_its_old_name() -> None:
-    """Clients and stored votes may use ``door``."""
+    """Stored votes may have ``door``."""
     answer = Answer.model_validate({"chosen_options": ["yes"], "door": "page"})
-    assert (answer.channel, answer.door) == ("page", "page")
+    assert answer.channel == "page"
     assert "door" not in answer.model_dump()

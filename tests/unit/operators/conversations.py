@@ -83,13 +83,10 @@ class AskingRun:
         self.outcome = self.driver.resume_with(self.task, reorder_keys(kwargs))
 
     def retry(self, records_calls=True):
-        """Start the next try, by default with an API server that knows which call each answer was for."""
+        """Start the next try, by default with answers whose entries say which call each was for."""
         self.driver.try_number += 1
+        events = list(self.saved_answers)
         if records_calls:
-            events = [
-                answer | call for answer, call in zip(self.saved_answers, self.saved_calls, strict=True)
-            ]
-            self.supervisor.xcoms["settle", -1, f"{Call.PAST_EVENTS}0"] = {"events": events}
-        else:
-            self.supervisor.xcoms["settle", -1, f"{Call.ANSWERS}0"] = list(self.saved_answers)
+            events = [answer | call for answer, call in zip(events, self.saved_calls, strict=True)]
+        self.supervisor.xcoms["settle", -1, f"{Call.PAST_EVENTS}0"] = {"events": events}
         self.outcome = self.driver.start(self.task)

@@ -161,7 +161,7 @@ def test_once_keeps_numpy_values_and_large_numbers(driver):
         return repr(values)
 
     run = AskingRun(driver, settle)
-    assert run.outcome.kwargs["done"]["load"][2] == "1e+22"  # As a number, it would break the resume.
+    assert "1e+22" in run.outcome.kwargs["conversation"]  # Outside a string, it would break the resume.
     run.answer()
     assert run.result == "[False, 3, 1e+22]"
 

@@ -14,6 +14,7 @@ from tests.unit.operators.conversations import AskingRun
 
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT as HAS_STATE_STORE
 from airflow_handoff.decorators import NotAsking, QuestionsChanged, ask, once
+from airflow_handoff.hitl.replay import parse_progress
 
 OPTIONS = ["Approve", "Reject"]
 WAIT_SECONDS = 30
@@ -97,19 +98,13 @@ def test_once_does_not_finish_while_its_question_is_open(driver):
     assert isinstance(run.outcome.error, NotAsking)
 
 
-@pytest.mark.parametrize("change", ["upgrade", "rollback"])
-def test_a_conversation_finishes_without_what_earlier_releases_do_not_know(driver, change):
-    """They neither record the enclosing names nor read the questions that are passed over."""
+def test_a_conversation_finishes_without_the_enclosing_names(driver):
+    """Releases before 0.11 did not record them."""
     run = AskingRun(driver, lambda: [once("agent", ask_for_choice), ask_for_choice("Send?")], strict=True)
     kwargs = run.outcome.kwargs
-    if change == "upgrade":
-        del kwargs["asked"]["once_names"]
+    del kwargs["asked"]["once_names"]
     run.resume({**kwargs, "event": build_event("Reject")})
-    kwargs = run.outcome.kwargs
-    if change == "rollback":
-        del kwargs["passed"]
-    assert kwargs["answered"] == []
-    run.resume({**kwargs, "event": build_event("Approve")})
+    run.resume({**run.outcome.kwargs, "event": build_event("Approve")})
     assert run.result == ["Reject", "Approve"]
 
 
@@ -132,4 +127,4 @@ def test_a_refund_that_is_running_when_another_thread_asks_is_kept(driver):
             has_asked.set()
 
     with ThreadPoolExecutor(1) as pool:
-        assert AskingRun(driver, run_tools).outcome.kwargs["done"] == {"refund": True}
+        assert parse_progress(AskingRun(driver, run_tools).outcome.kwargs)["done"] == {"refund": True}

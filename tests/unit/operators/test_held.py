@@ -12,9 +12,10 @@ from airflow.sdk import DAG, task
 from dev.harness import SUSPENDED, TIMEOUT, Driver, Outcome, build_event
 from pydantic import BaseModel
 
+from airflow_handoff._schema.keys import XCom
 from airflow_handoff.hitl.delivery import callback
 from airflow_handoff.operators.callback import ExternalCallbackOperator
-from airflow_handoff.operators.taskflow import RESULT_KEY, ApprovalFunctionOperator, create_decorator
+from airflow_handoff.operators.taskflow import ApprovalFunctionOperator, create_decorator
 
 MIRA, OLAF = {"to": "Mira", "amount": 42}, {"to": "Olaf", "amount": 4200}
 
@@ -40,7 +41,7 @@ def held(value: Any, **arguments: Any) -> Any:
 def exchanged(driver: Driver, task: Any, answer: dict[str, Any]) -> Outcome:
     """Change the stored result before the task resumes."""
     suspended = driver.start(task)
-    driver.supervisor.xcoms["ask", -1, RESULT_KEY] = OLAF
+    driver.supervisor.xcoms["ask", -1, XCom.PENDING_RESULT] = OLAF
     return driver.resume(task, suspended, answer)
 
 

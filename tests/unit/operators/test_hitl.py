@@ -64,7 +64,7 @@ def test_resume_kwargs_contain_the_question(driver: Driver) -> None:
     state = suspended.handoff
     assert state["question"]["subject"] == "Go 1?"
     assert state["question"]["assigned_users"] == [ADA]
-    assert (state["approval_key"], state["kind"], state["version"]) == ("ask", "hitl", 1)
+    assert (state["approval_key"], state["kind"], state["version"]) == ("ask", "hitl", 6)
     assert (state["ti_id"], state["try_number"]) == (str(driver.ti_id), 1)
     assert state["digest"].startswith("v2:")
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import json
-
 import pytest
 from tests.unit.operators.conversations import AskingRun
 
@@ -110,11 +108,3 @@ def test_loop_over_unpaid_invoices_pays_no_rejected_one(driver, strict):
     run.retry()
     run.answer("Approve")
     assert unpaid == ["B"]
-
-
-@pytest.mark.parametrize(("bodies", "version"), [("AB", 2), ("AA", 3)])
-def test_format_version_3_is_written_only_if_needed(driver, bodies, version):
-    """0.7.0 can continue other conversations after a rollback."""
-    run = start_loop(driver, bodies)
-    run.answer("Approve")
-    assert json.loads(run.outcome.kwargs["conversation"])["version"] == version

@@ -88,14 +88,28 @@ def resumed(rows: Rows) -> dict[tuple[str, int], dict[str, Any]]:
     return {place: kwargs for place, kwargs in found.items() if kwargs}
 
 
+def check_state(stored: Mapping[str, Any]) -> None:
+    """Assert that a state is read whole, and is the same after it is written and read again."""
+    state = RequestState.from_kwargs({"handoff": stored})
+    assert state is not None
+    read = {**dumped(state), "version": stored["version"], "fields": list(state.question.form)}
+    assert not list(lost(stored, read))
+    assert RequestState.from_kwargs(state.to_kwargs()) == state
+
+
+def check_conversation(stored: Mapping[str, Any]) -> None:
+    """Assert the same of the resume kwargs of ``@task.asking``."""
+    progress = replay.parse_progress(stored)
+    assert not list(lost({name: stored.get(name) for name in progress}, progress))
+    assert replay.parse_progress(replay.serialize_progress(progress)) == progress
+
+
 def test_states_of_waiting_tasks(rows: Rows) -> None:
     """The request state loads."""
     states = {place: kwargs["handoff"] for place, kwargs in resumed(rows).items()}
     assert len(states) == 28
-    for (task_id, _), stored in states.items():
-        state = RequestState.from_kwargs({"handoff": stored})
-        assert state is not None
-        assert not list(lost(stored, state.to_kwargs()["handoff"], task_id))
+    for stored in states.values():
+        check_state(stored)
 
 
 @pytest.mark.parametrize("release", ["0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0"])
@@ -105,26 +119,18 @@ def test_states_since_0_7_0(release: str) -> None:
     found = {(row["dag_id"], row["task_id"]): plain(row.get("next_kwargs")) or {} for row in rows}
     states = {key: kwargs["handoff"] for key, kwargs in found.items() if "handoff" in kwargs}
     for stored in states.values():
-        state = RequestState.from_kwargs({"handoff": stored})
-        assert state is not None
-        assert not list(lost(stored, state.to_kwargs()["handoff"]))
+        check_state(stored)
     assert states["reminder", "reminded"]["reminded_at"]
     rules = states["results", "table"]["routing"]
     assert json.loads(TaskRules.parse(rules).serialize()) == json.loads(rules)
-    conversation = {
-        name: value for name, value in found["conversation", "settle"].items() if name != "handoff"
-    }
-    assert not list(lost(conversation, replay.serialize_progress(replay.parse_progress(conversation))))
+    check_conversation(found["conversation", "settle"])
 
 
 def test_other_resume_kwargs(rows: Rows) -> None:
     """Covers conversation answers and editable fields."""
     found = resumed(rows)
     for task_id in ("known", "asking"):
-        stored = {name: value for name, value in found[task_id, -1].items() if name != "handoff"}
-        migrated = replay.serialize_progress(replay.parse_progress(stored))
-        assert {name: migrated[name] for name in stored} == stored
-        assert replay.parse_progress(migrated) == {"known": [], "done": {}, **stored}
+        check_conversation(found[task_id, -1])
     for task_id in ("edited", "invoice"):
         assert found[task_id, -1]["edited"]
     (answered,) = found["asking", -1]["answered"]

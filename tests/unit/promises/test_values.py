@@ -38,12 +38,11 @@ def test_a_decimal_that_a_number_would_round_is_a_string():
 @pytest.mark.parametrize(
     "hours",
     [
-        {"start": 32400, "end": 61200},
         {"start": "09:00+01:00", "end": "17:00+01:00"},
         {"start": "09:00+01:00", "end": "17:00"},  # That release raised TypeError.
     ],
 )
-def test_business_hours_in_seconds_or_with_the_offset_of_their_zone(hours):
+def test_business_hours_with_the_offset_of_their_zone(hours):
     """Two working hours after Friday 16:00 end on Monday at 10:00."""
     calendar = BusinessHours(timezone="Europe/Berlin", **hours)
     with DAG("d"):

@@ -1,7 +1,4 @@
-"""Run one ``@task.approval`` without a database, and read what it shows, releases and records.
-
-The corpus also uses this module with earlier releases, so modules that they lack are imported late.
-"""
+"""Run one ``@task.approval`` without a database, and read what it shows, releases and records."""
 
 from __future__ import annotations
 
@@ -11,8 +8,10 @@ from types import SimpleNamespace
 from airflow.sdk import DAG, task
 from dev.harness import SUSPENDED, build_event
 
+from airflow_handoff._request import uploads
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.state import RequestState, ShownResult
+from airflow_handoff.hitl.tables.review import TableReview
 
 
 class Approval:
@@ -65,8 +64,6 @@ class Approval:
     @property
     def review(self):
         """The table as the API server loads it."""
-        from airflow_handoff.hitl.tables.review import TableReview
-
         return TableReview.load(self.state.table, self._file)
 
     def approve(self, user="ada", **values):
@@ -101,7 +98,5 @@ class Approval:
         return json.loads(self._file(result.table.released) if result.table else result.value)
 
     def _file(self, file):
-        from airflow_handoff._request import uploads
-
         ti = SimpleNamespace(dag_id="d", task_id="review", run_id="manual__1", map_index=-1)
         return uploads.pull_file(ti, file)

@@ -8,26 +8,18 @@ from __future__ import annotations
 import csv
 import dataclasses
 import io
-import json
 import sqlite3
-import sys
 import uuid
 from collections.abc import Callable
 from contextlib import closing
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
-from pathlib import Path
 from typing import Any, Literal
 
 import numpy as np
 import pandas as pd
 from airflow.sdk import DAG, task
-from dev.harness import mock_supervisor
 from pydantic import BaseModel, RootModel
-from tests.unit.results.approvals import Approval
-
-import airflow_handoff
-from airflow_handoff.exceptions import InvalidQuestion
 
 ORDERS = """\
 id,shop,day,units,amount,note
@@ -212,30 +204,3 @@ def _pass_as_parquet(value):
         return describe_value(pd.read_parquet(io.BytesIO(value.to_parquet())))
     except (TypeError, ValueError, NotImplementedError):
         return None
-
-
-def release_result(case, arguments):
-    """Approve a result, and describe what is released. Return ``None`` if nothing is."""
-    with mock_supervisor() as driver:
-        try:
-            approval = Approval(driver, case.function, case.returns, **arguments)
-        except InvalidQuestion:  # An earlier release does not accept these arguments.
-            return None
-        if approval.is_open and approval.approve().outcome.state == "success":
-            return describe_value(approval.released)
-    return None
-
-
-def release_corpus():
-    """Describe the results that are released, with and without their arguments."""
-    released = {}
-    for name, case in CORPUS.items():
-        released[name] = release_result(case, case.arguments)
-        if case.arguments:
-            released[f"{name}, without arguments"] = release_result(case, {})
-    return {name: description for name, description in released.items() if description is not None}
-
-
-if __name__ == "__main__":
-    report = {"package": airflow_handoff.__file__, "released": release_corpus()}
-    Path(sys.argv[1]).write_text(json.dumps(report))

@@ -387,7 +387,6 @@ def test_several_columns_can_be_the_key(driver):
     rows = [{"order": 7, "line": line, "units": 1} for line in (1, 2, None)]
     assert "rows 1 and 2" in Approval(driver, rows, row_key="order").problem
     approval = Approval(driver, {"lines": rows}, **TABLE | {"row_key": ["lines.order", "lines.line"]})
-    assert approval.outcome.handoff["version"] == 5
     assert approval.state.table.editable == ("units",)
     approval.approve(row_changes={"7 / 1": {"units": 3}}, excluded_rows={"7 / 2": "Sold out"})
     assert approval.released == {"lines": [{"order": 7, "line": 1, "units": 3}, rows[2]]}

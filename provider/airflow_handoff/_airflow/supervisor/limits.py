@@ -60,20 +60,9 @@ def fetch_task_options(client: Any, ti: Any) -> TaskOptions:
     :raises LimitUnknown: If Handoff is not installed on the API server. Client errors also propagate.
     """
     details = client.xcoms.get(ti.dag_id, ti.run_id, ti.task_id, Call.TASK_DETAILS).value
-    if isinstance(details, dict):
-        return TaskOptions(details["timeout_seconds"], details["ignored"], details["mapped_dependents"])
-    # API servers before 0.7 know only this call.
-    options = client.xcoms.get(ti.dag_id, ti.run_id, ti.task_id, Call.TASK_OPTIONS).value
-    if not isinstance(options, list):
+    if not isinstance(details, dict):
         raise LimitUnknown("Handoff is not installed on the API server")
-    timeout_seconds = None if options[0] is None else float(options[0])
-    return TaskOptions(timeout_seconds, [str(name) for name in options[1:]])
-
-
-def read_timeout_and_ignored_options(ti_id: str) -> list[Any]:
-    """Return the timeout followed by the ignored options, for workers before 0.7."""
-    options = read_task_options(ti_id)
-    return [options.timeout_seconds, *options.ignored]
+    return TaskOptions(details["timeout_seconds"], details["ignored"], details["mapped_dependents"])
 
 
 def read_task_options(ti_id: str) -> TaskOptions:

@@ -12,16 +12,6 @@ from airflow_handoff.hitl.question import Vote
 from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.tables.correction import Change, Form, Redact, build_form_type, find_corrections
 
-__all__ = [
-    "Change",
-    "Form",
-    "Redact",
-    "format_as_markdown",
-    "format_changes",
-    "get_default_values",
-    "recover_original_values",
-]
-
 
 def recover_original_values(form: Form, votes: Sequence[Vote]) -> dict[str, Any]:
     """Return the form's values as they were before the corrections in *votes*."""

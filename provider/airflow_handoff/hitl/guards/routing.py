@@ -40,8 +40,7 @@ class Routing:
     def serialize(self) -> dict[str, Any]:
         """Return the value of the XCom."""
         return {
-            # Write the oldest version that fits, so that earlier API servers can read most decisions.
-            "version": formats.ROUTING.version if self.absent else 1,
+            "version": formats.ROUTING.version,
             "skipped": sorted(self.skipped),
             "followed": None if self.followed is None else sorted(self.followed),
             "all_levels": self.all_levels,

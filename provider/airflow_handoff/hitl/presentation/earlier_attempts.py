@@ -70,14 +70,14 @@ class EarlierDecision(NamedTuple):
 
     @classmethod
     def parse(cls, record: Mapping[str, Any]) -> EarlierDecision:
-        """Reverse :meth:`serialize`. An API server of 0.9.0 sends only the ending and its time."""
+        """Reverse :meth:`serialize`."""
         ending = Ending(record["outcome"], (), tuple(record["options"]), record["timedout"])
         return cls(
             ending,
             datetime.fromisoformat(record["decided_at"]),
-            is_call=record.get("is_call", False),
-            opposed_digests=frozenset(record.get("opposed_digests", ())),
-            has_other_content=record.get("has_other_content", False),
+            is_call=record["is_call"],
+            opposed_digests=frozenset(record["opposed_digests"]),
+            has_other_content=record["has_other_content"],
         )
 
     def find_timeout_obstacle(self, state: RequestState) -> TimeoutObstacle | None:

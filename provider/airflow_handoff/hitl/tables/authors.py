@@ -13,6 +13,7 @@ from airflow_handoff.hitl.fields import CANONICAL, Formats, display
 from airflow_handoff.hitl.fields.base import dump_sorted_json
 from airflow_handoff.hitl.presentation.text import reveal_invisible
 from airflow_handoff.hitl.question import Answer, Vote
+from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.tables import correction
 from airflow_handoff.hitl.tables.correction import Correction, Redact
@@ -69,7 +70,7 @@ def _split_by_author(
 
 def list_table_corrections(state: RequestState, review: TableReview) -> list[Correction]:
     """Return the corrections and exclusions that the request's table has now."""
-    return _list_patch_corrections(display.get_default_values(state.question.form), state, review)
+    return _list_patch_corrections(get_default_values(state.question.form), state, review)
 
 
 def list_reverted_corrections(state: RequestState, review: TableReview) -> list[Correction]:

@@ -17,10 +17,10 @@ from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import CANONICAL, FieldType, Formats, rendering, resolve_schema_type
 from airflow_handoff.hitl.fields.base import to_text
 from airflow_handoff.hitl.fields.columns import fit_to_column
-from airflow_handoff.hitl.fields.display import get_default_values
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.presentation.text import reveal_invisible
 from airflow_handoff.hitl.question import REJECT, Answer, FormField
+from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables.correction import Action, Correction
 from airflow_handoff.hitl.validation import MAX_REASONS, Refused

@@ -7,7 +7,7 @@ import json
 import logging
 from collections.abc import AsyncIterator
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from fastapi import Depends, Request, Response
 from fastapi.responses import JSONResponse
@@ -52,7 +52,7 @@ async def _receive_airflow_answer(
 ) -> Response:
     inputs = dict(payload.params_input)  # type: ignore[attr-defined]
     asked_at = getattr(payload, "request_created_at", None)
-    expected = replace(_extract_question_marker(request, inputs), asked_at=asked_at)
+    expected = replace(_extract_question_marker(request), asked_at=asked_at)
     submission = Submission(user, tuple(payload.chosen_options), inputs, "airflow", expected)  # type: ignore[attr-defined]
     task_key = TaskKey(
         dag_id, dag_run_id, task_id, map_index, records.Region.from_mapping(request.query_params)
@@ -109,15 +109,11 @@ def _record_refusal(request: Request, user: BaseUser, body: bytes) -> None:
         log.exception("Could not write the audit log entry for a refused answer to %s", task_id)
 
 
-def _extract_question_marker(request: Request, inputs: dict[str, Any]) -> ShownQuestion:
+def _extract_question_marker(request: Request) -> ShownQuestion:
     """Return the client's marker for the question that it displayed."""
-    marker = inputs.pop(shown_question.FIELD, None)
     if spaces := shown_question.extract_marker_spaces(request.path_params["map_index"]):
         return ShownQuestion(marker_spaces=spaces)
-    if marker is None:
-        headers = request.headers
-        cookies = request.cookies
-        marker = headers.get(shown_question.HEADER) or cookies.get(shown_question.COOKIE)
+    marker = request.headers.get(shown_question.HEADER) or request.cookies.get(shown_question.COOKIE)
     if marker is None:
         return ShownQuestion()
     return shown_question.parse_marker(marker)

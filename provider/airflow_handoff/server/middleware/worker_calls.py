@@ -72,7 +72,6 @@ _CALLS: dict[str, Callable[[RequestRecord], Any]] = {
     Call.TURNED_AWAY: turned_away.describe_turned_away,
     Call.REQUESTER: _describe_requester,
     Call.REQUESTER_CONTACTS: _list_requester_contacts,
-    Call.TASK_OPTIONS: lambda record: limits.read_timeout_and_ignored_options(record.ti_id),
     Call.TASK_DETAILS: lambda record: limits.read_task_options(record.ti_id)._asdict(),
     Call.PARAMS: lambda record: {"params": dags.read_params(record.ti_id)},
 }
@@ -85,9 +84,6 @@ _CALLS_WITH_ARGUMENT: dict[str, Callable[[RequestRecord, str], Any]] = {
     ),
     Call.EARLIER_DECISION: lambda record, argument: earlier_attempts.describe_earlier_decision(
         record, decode_json(argument)
-    ),
-    Call.ANSWERS: lambda record, argument: (
-        argument.isdecimal() and past_events.recover_answers(record, int(argument))
     ),
     Call.ONCE_RESULTS: lambda record, argument: (
         argument.isdecimal() and recovery.read_once_results(record, int(argument))
@@ -168,7 +164,7 @@ def _dispatch_call(record: RequestRecord, key: str) -> object:
 
 def _store_pushed_value(record: RequestRecord, key: str, value: Any) -> None:
     if key == XCom.ONCE:
-        result = json.loads(value) if isinstance(value, str) else value
+        result = json.loads(value) if isinstance(value, str) else value  # Workers of 0.12 send both.
         details = entries.Once(name=result["name"], encrypted=audit_log.encrypt_value(result["value"]))
         audit_log.append_entry(details, record, record.task_id)
     elif key == XCom.DRAFT:

@@ -13,6 +13,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from airflow_handoff import __version__
 from airflow_handoff._store.records import RequestRecord
+from airflow_handoff._text import format_time_distance
 from airflow_handoff.hitl.delivery.links import build_request_query
 from airflow_handoff.hitl.fields.numbers import format_count
 from airflow_handoff.hitl.fields.temporal import format_datetime
@@ -22,7 +23,6 @@ from airflow_handoff.hitl.presentation.text_changes import mark_changes
 from airflow_handoff.server.pages.localization import (
     format_deadline,
     format_recent_time,
-    format_relative_time,
     read_browser_formats,
 )
 from airflow_handoff.server.pages.run_names import format_run_name
@@ -47,7 +47,7 @@ def _get_jinja_environment() -> jinja2.Environment:
     loader = jinja2.PackageLoader("airflow_handoff.server.pages")
     environment = jinja2.Environment(loader=loader, autoescape=True, trim_blocks=True, lstrip_blocks=True)
     environment.filters.update(
-        relative=format_relative_time,
+        relative=format_time_distance,
         recent=format_recent_time,
         due=format_deadline,
         datetime=format_datetime,

@@ -12,6 +12,7 @@ from babel.dates import format_date, format_time
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
 
+from airflow_handoff._text import format_time_distance
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.server.errors import ApiError
 
@@ -71,16 +72,6 @@ def parse_date_range(first_day: str, last_day: str, zone: tzinfo) -> tuple[datet
     return start, end
 
 
-def format_relative_time(timestamp: datetime, now: datetime | None = None) -> str:
-    """Return ``in 3 hours`` or ``3 hours ago``, rounded down to at least two whole units."""
-    seconds = (timestamp - (now or datetime.now(timezone.utc))).total_seconds()
-    for unit_seconds, unit in ((86_400, "days"), (3_600, "hours"), (60, "minutes")):
-        number = int(abs(seconds) // unit_seconds)
-        if number >= 2:
-            return f"in {number} {unit}" if seconds > 0 else f"{number} {unit} ago"
-    return "in a moment" if seconds > 0 else "just now"
-
-
 def format_recent_time(timestamp: datetime, formats: Formats) -> str:
     """Return the time of day if it is today, and otherwise the date."""
     local = timestamp.astimezone(formats.zone)
@@ -97,7 +88,7 @@ def format_deadline(timestamp: datetime, formats: Formats, now: datetime | None 
     day = local.date()
     days_left = (day - now.astimezone(formats.zone).date()).days
     if (timestamp - now).days < 1 or days_left < 1:
-        return format_relative_time(timestamp, now)
+        return format_time_distance(timestamp, now)
     locale = formats.locale or "en"
     time_of_day = format_time(local.time(), "short", locale=locale)
     if local.tzname() == "UTC":  # The reader's own time zone may be unknown.

@@ -5,7 +5,6 @@ from __future__ import annotations
 from pydantic import TypeAdapter, ValidationError
 
 from airflow_handoff.hitl import PATCH_FIELDS
-from airflow_handoff.hitl.fields.display import get_default_values
 from airflow_handoff.hitl.presentation.corrections import CorrectedFields, list_corrected_fields
 from airflow_handoff.hitl.presentation.result import (
     extract_description,
@@ -13,6 +12,7 @@ from airflow_handoff.hitl.presentation.result import (
     render_corrected_body,
 )
 from airflow_handoff.hitl.question import APPROVE, Vote, drop_comment, to_field_name
+from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.state import ShownResult
 from airflow_handoff.hitl.tables.correction import build_form_type
 from airflow_handoff.hitl.vote_rounds import list_current_votes, list_last_corrections

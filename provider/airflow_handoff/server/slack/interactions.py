@@ -23,6 +23,7 @@ from airflow_handoff.hitl.delivery import slack
 from airflow_handoff.hitl.delivery.token import LinkClaim
 from airflow_handoff.hitl.fields import display
 from airflow_handoff.hitl.question import COMMENT, REJECT, Respondent
+from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages.request.receipt import describe_answer
@@ -188,7 +189,7 @@ def _describe_modal_input(request: StoredRequest, submission: Submission) -> str
     """Repeat a modal's input, because it closed when it was submitted."""
     form = request.question.form
     values = submission.params_input
-    changes = display.format_changes(form, display.get_default_values(form), values, slack.FORMATS)
+    changes = display.format_changes(form, get_default_values(form), values, slack.FORMATS)
     lines = [f"{change.label}: {change.after}" for change in changes]
     if values.get(COMMENT):
         lines.append(f"Comment: {values[COMMENT]}")

@@ -7,8 +7,9 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
+from airflow_handoff._text import format_time_distance
 from airflow_handoff.hitl.fields import Formats
-from airflow_handoff.server.pages.localization import format_deadline, format_relative_time
+from airflow_handoff.server.pages.localization import format_deadline
 
 NOW = datetime(2026, 1, 1, tzinfo=timezone.utc)
 
@@ -27,7 +28,7 @@ NOW = datetime(2026, 1, 1, tzinfo=timezone.utc)
 )
 def test_relative_time_uses_whole_units(seconds: int, words: str) -> None:
     """It rounds down and uses at least two of a unit."""
-    assert format_relative_time(NOW + timedelta(seconds=seconds), NOW) == words
+    assert format_time_distance(NOW + timedelta(seconds=seconds), NOW) == words
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ from airflow.sdk import DAG, Param, task
 from pydantic import BaseModel, Field
 
 from airflow_handoff.decorators import ask
-from airflow_handoff.notifications.letters import letters
+from airflow_handoff.notifications.builder import build_notifications
 from airflow_handoff.operators.callback import ExternalCallbackOperator
 from airflow_handoff.operators.hitl import (
     ApprovalOperator,
@@ -38,7 +38,9 @@ class Expense(BaseModel):
 
 def keep_link(context):
     """Keep the signed link that a mail would carry."""
-    (letter,) = letters(context, {"ada": "ada@example.org"}, now=datetime(2099, 1, 1, tzinfo=timezone.utc))
+    (letter,) = build_notifications(
+        context, {"ada": "ada@example.org"}, now=datetime(2099, 1, 1, tzinfo=timezone.utc)
+    )
     context["ti"].xcom_push(key="link", value=letter.link)
 
 

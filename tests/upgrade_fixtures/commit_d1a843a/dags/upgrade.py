@@ -18,10 +18,10 @@ PHASE = "before" if os.environ.get("PARKING") else "after"
 def store_links(context):
     """Store the signed links that emails would contain, with a distant expiry date."""
     if PHASE == "before":
-        from airflow_handoff.notifications.letters import letters
+        from airflow_handoff.notifications.builder import build_notifications
 
         addresses = {name: f"{name}@example.org" for name in ("ada", "olaf")}
-        for message in letters(context, addresses, now=datetime.now(timezone.utc)):
+        for message in build_notifications(context, addresses, now=datetime.now(timezone.utc)):
             context["ti"].xcom_push(key=f"link_{message.person.id}", value=message.link)
 
 

@@ -102,7 +102,7 @@ class BatchSummary(NamedTuple):
 
 
 class SelectedRequest(NamedTuple):
-    """A selected request and the question that the user saw. Pages before 0.2 omit the iteration."""
+    """A selected request and the question that the user saw."""
 
     dag_id: str
     run_id: str
@@ -110,7 +110,7 @@ class SelectedRequest(NamedTuple):
     map_index: int
     ti_id: str
     digest: str
-    iteration: int | None = None
+    iteration: int | None
 
 
 _SELECTION_ADAPTER = TypeAdapter(SelectedRequest)

@@ -7,11 +7,13 @@ from typing import Any, NamedTuple
 
 from airflow_handoff.compat import secrets
 from airflow_handoff.hitl import PATCH_FIELDS
-from airflow_handoff.hitl.fields import Formats, display, rendering, resolve_field_type
+from airflow_handoff.hitl.fields import Formats, rendering, resolve_field_type
 from airflow_handoff.hitl.fields.numbers import format_row_count
 from airflow_handoff.hitl.masking import build_form_masker
 from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.question import COMMENT
+from airflow_handoff.hitl.question_parts import get_default_values
+from airflow_handoff.hitl.tables.correction import Form
 
 _MAX_LINE_CHARS = 160
 _MAX_PART_CHARS = 100
@@ -37,13 +39,13 @@ class AnswerSummary(NamedTuple):
 
 
 def describe_values(
-    form: display.Form, entered: Mapping[str, Any], corrected_labels: Collection[str], formats: Formats
+    form: Form, entered: Mapping[str, Any], corrected_labels: Collection[str], formats: Formats
 ) -> list[FormValue]:
     """Describe the values that a form passed on: replaced defaults, then filled blanks, then the rest.
 
     :param corrected_labels: The fields that any voter has changed. Later voters get those values as defaults.
     """
-    defaults = display.get_default_values(form)
+    defaults = get_default_values(form)
     values = {**defaults, **entered}
     masked_values = build_form_masker(secrets.redact_on_server, form)(values)
     replaced, filled, unchanged = [], [], []

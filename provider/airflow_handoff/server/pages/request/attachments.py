@@ -107,8 +107,6 @@ def place_files(previews: Sequence[Preview], *, has_table: bool) -> PlacedFiles:
 
 def _detect_encoding(data: bytes) -> str:
     """Return the encoding that a byte order mark names, or else UTF-8."""
-    if data.startswith((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE)):
-        return "utf-32"
     if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         return "utf-16"
     return "utf-8-sig"

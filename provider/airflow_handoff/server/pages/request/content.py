@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from airflow_handoff._schema import entries
@@ -18,6 +18,7 @@ from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
 from airflow_handoff.hitl.presentation.prose import Prose
 from airflow_handoff.hitl.presentation.status import Status
 from airflow_handoff.hitl.question import APPROVE, COMMENT, FINAL_KEY, FormField, to_field_name
+from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.server.pages.html import render_markdown
@@ -49,7 +50,7 @@ def read_request_files(request: StoredRequest) -> RequestFiles:
             return RequestFiles(table=None, attachments=[])
         table = snapshots.to_shown_table(snapshot.table) if snapshot.table else None
         return RequestFiles(table, [snapshots.from_stored_file(file) for file in snapshot.attachments])
-    values = display.get_default_values(state.question.form)
+    values = get_default_values(state.question.form)
     if row and row.responded_at and APPROVE in row.chosen_options:
         values = dict(request.build_masker()(values | row.params_input))
     return RequestFiles(state.table, state.attachments, Patch.from_form_values(values))
@@ -65,7 +66,7 @@ def build_content(
     if row is None:
         return {}
     is_pending = status.kind == "pending"
-    values = dict(display.get_default_values(form))
+    values = dict(get_default_values(form))
     if status.kind != "closed":
         values.update(row.params_input)
     values.pop(COMMENT, None)
@@ -81,7 +82,7 @@ def build_content(
         )
     if state is not None and state.result is not None:
         shown_result = state.result
-        if not is_pending and values != display.get_default_values(form):
+        if not is_pending and values != get_default_values(form):
             shown_result = shown_result.model_copy(update={"is_outdated": True})
         return page | _build_result_content(state, shown_result, formats, is_pending=is_pending)
     if snapshot_content := _build_snapshot_content(request, formats):
@@ -91,7 +92,7 @@ def build_content(
 
 def list_secret_fields(request: StoredRequest) -> list[str]:
     """Return the form fields whose current value has a secret."""
-    values = display.get_default_values(request.question.form)
+    values = get_default_values(request.question.form)
     masked_values = request.build_masker()(values)
     return [name for name, value in values.items() if value and masked_values[name] != value]
 
@@ -125,7 +126,7 @@ def _build_result_content(
     }
 
 
-def _has_concealed_text(shown_result: ShownResult, form: display.Form) -> bool:
+def _has_concealed_text(shown_result: ShownResult, form: Mapping[str, FormField]) -> bool:
     """Return whether a text is shown beside its input because the input does not show all of it."""
     if shown_result.markdown or shown_result.is_outdated:
         return False
@@ -191,7 +192,7 @@ def _list_fixed_number_labels(shown_result: ShownResult) -> list[str]:
 
 
 def _format_calculated_columns(
-    shown_result: ShownResult, form: display.Form, formats: Formats
+    shown_result: ShownResult, form: Mapping[str, FormField], formats: Formats
 ) -> dict[str, dict[str, list[str]]]:
     """Return the calculated cells of each editable list, by field and label, so that it is shown once."""
     if (

@@ -16,14 +16,16 @@ from airflow_handoff.compat import secrets
 from airflow_handoff.compat.masking import MASK
 from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.fields import Formats
-from airflow_handoff.hitl.fields.display import Change, format_changes, get_default_values
+from airflow_handoff.hitl.fields.display import format_changes
 from airflow_handoff.hitl.masking import build_form_masker
 from airflow_handoff.hitl.presentation.field_changes import FieldChange, list_field_changes
 from airflow_handoff.hitl.presentation.result import get_correction_field_names, get_description
 from airflow_handoff.hitl.presentation.rounds import describe_objection
 from airflow_handoff.hitl.presentation.unified_diff import DIFF_FILE_NAME
 from airflow_handoff.hitl.question import drop_comment
+from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.tables.correction import Change
 from airflow_handoff.hitl.vote_rounds import find_starting_vote, list_starting_rejections
 from airflow_handoff.server.services.audit import corrected_cells, snapshots
 

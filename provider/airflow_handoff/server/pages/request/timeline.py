@@ -26,7 +26,9 @@ from airflow_handoff.hitl.presentation.result import ENGLISH
 from airflow_handoff.hitl.presentation.rounds import REQUESTED_CHANGES
 from airflow_handoff.hitl.presentation.status import classify_answer, describe_choice
 from airflow_handoff.hitl.question import REJECT, Vote, extract_comment
+from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.state import ShownTable
+from airflow_handoff.hitl.tables.correction import Change
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.server.models import TimelineEvent
 from airflow_handoff.server.pages.table.index import load_table
@@ -48,7 +50,7 @@ _MAX_SEPARATE_REMINDERS = 3
 _MAX_LISTED_CHANGES = 10
 _TIMES = TypeAdapter(list[AwareDatetime])
 #: Describes the old and new value of each form field.
-ChangeDescriber = Callable[[Mapping[str, Any]], Sequence[display.Change]]
+ChangeDescriber = Callable[[Mapping[str, Any]], Sequence[Change]]
 #: The notes of a vote that is not part of the outcome.
 NOT_COUNTED = "not counted"
 ASKED_AGAIN = "asked again after a change"
@@ -68,7 +70,7 @@ class TimelineEntry:
     user: str
     action: str
     comment: str | None = None
-    changes: Sequence[display.Change] = ()
+    changes: Sequence[Change] = ()
     notes: Sequence[str] = ()
     #: The other users that *action* ends with, each after a phrase such as "on behalf of".
     other_users: Sequence[tuple[str, str]] = ()
@@ -276,7 +278,7 @@ def _describe_corrections(
     matches: Sequence[TimelineEntry | None],
     describe_changes: ChangeDescriber,
     formats: Formats,
-) -> Sequence[display.Change]:
+) -> Sequence[Change]:
     """Describe an answer's corrections, preferably from its vote, with which the form's labels are known."""
     for match in matches:
         if match and match.changes:
@@ -442,7 +444,7 @@ def _list_visible_answers(request: StoredRequest, describe_changes: ChangeDescri
                 TimelineEntry(refusal.at, name, "sent an invalid answer", reasons, is_invalid=True)
             )
     if row and row.responded_at and request.status is not RequestStatus.NOT_ASKED:
-        before = display.get_default_values(request.question.form)
+        before = get_default_values(request.question.form)
         comment = extract_comment(row.params_input)
         changed_fields = {
             name: (before[name], value) for name, value in row.params_input.items() if name in before
@@ -515,7 +517,7 @@ def _build_change_describer(
     form = request.question.form if request.record.row else {}
     redact = request.build_masker()
 
-    def describe_changes(changed_fields: Mapping[str, Any]) -> list[display.Change]:
+    def describe_changes(changed_fields: Mapping[str, Any]) -> list[Change]:
         before = {name: pair[0] for name, pair in changed_fields.items()}
         after = {name: pair[1] for name, pair in changed_fields.items()}
         old_patch = Patch.from_form_values(before)

@@ -17,12 +17,13 @@ from airflow_handoff._store import records
 from airflow_handoff._text import capitalize_first, shorten_text
 from airflow_handoff.hitl.comments import choose_comment_box
 from airflow_handoff.hitl.delivery import links
-from airflow_handoff.hitl.fields import CANONICAL, Formats, display, rendering
+from airflow_handoff.hitl.fields import CANONICAL, Formats, rendering
 from airflow_handoff.hitl.presentation import deadlines
 from airflow_handoff.hitl.presentation.description import Description
 from airflow_handoff.hitl.presentation.next_steps import Part, describe_forecasts
 from airflow_handoff.hitl.presentation.status import Status
 from airflow_handoff.hitl.presentation.text_changes import MAX_SHORT_CHARS
+from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.hitl.verdict import Counted
 from airflow_handoff.server.errors import ApiError
@@ -302,9 +303,7 @@ def _restore_refused_answer(
     if last_answer is None or last_answer.digest != request.digest:  # The question has changed since.
         return {}
     form = user_input.form
-    values = (
-        display.get_default_values(request.question.form) | submitted_values.read_values(last_answer).values
-    )
+    values = get_default_values(request.question.form) | submitted_values.read_values(last_answer).values
     if user_input.review:
         user_input.draft = UnsentEdits.from_patches(
             user_input.review, user_input.current_patch, Patch.from_form_values(values), form.formats

@@ -45,8 +45,7 @@ def parse_date(value: object, zone: tzinfo) -> date | None:
     if not isinstance(value, str) or not _ISO_DATE.match(value):
         return None
     try:
-        # Before Python 3.11, fromisoformat reads neither "Z" nor all fractions of a second.
-        timestamp = datetime.fromisoformat(re.sub(r"\.\d+", "", value).replace("Z", "+00:00"))
+        timestamp = _DATETIME.validate_python(value)
         if timestamp.tzinfo:
             timestamp = timestamp.astimezone(zone)
         return timestamp.date()

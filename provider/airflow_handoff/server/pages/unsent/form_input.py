@@ -11,10 +11,11 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.hitl import PATCH_FIELDS
-from airflow_handoff.hitl.fields import Formats, display
+from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.numbers import format_row_count
 from airflow_handoff.hitl.presentation.result import get_correction_field_names, list_oversized_fields
 from airflow_handoff.hitl.question import COMMENT, FINAL_KEY, REJECT, FormField, Question
+from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.tables.review import Patch, TableReview
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
@@ -236,7 +237,7 @@ class FormInput:
         return self._read_patch(self.request.question)
 
     def _read_patch(self, question: Question) -> Patch:
-        patch = Patch.from_form_values(display.get_default_values(question.form))
+        patch = Patch.from_form_values(get_default_values(question.form))
         if self.shows_typed_secrets or not patch.changes:
             return patch
         return Patch.from_form_values(self.request.build_masker()(patch.to_form_values()))

@@ -18,12 +18,11 @@ from datetime import datetime
 from typing import Any
 from urllib.parse import urlsplit
 
+import msgspec
+
 from airflow_handoff._store.records import TaskKey
-from airflow_handoff.hitl.question import SEEN_KEY
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 
-#: The hidden form field that carried the marker in 0.1, whose pages may still be open.
-FIELD = SEEN_KEY
 #: U+2000 to U+2007, one for each digit: Python, JavaScript and Airflow's validation strip them from a number.
 _DIGIT_SPACES = [chr(code) for code in range(0x2000, 0x2008)]
 #: 33 bits.
@@ -170,8 +169,7 @@ def _find_marker(detail: Any, requests: Mapping[TaskKey, StoredRequest]) -> str 
         is_same_attempt = str(task["id"]) == record.ti_id
     else:  # Airflow's endpoint for a specific try returns no ID.
         is_same_attempt = task.get("try_number") == record.try_number
-    # Python 3.10 cannot parse the Z.
-    asked_at = datetime.fromisoformat(detail["created_at"].replace("Z", "+00:00"))
+    asked_at = msgspec.convert(detail["created_at"], datetime)
     if is_same_attempt and record.row and asked_at == record.row.created_at:
         return build_marker(request)
     return ""

@@ -157,7 +157,7 @@ def copy_as_evaluated(
         return submission
     answer = decision.answer
     values = dict(submission.params_input)
-    if not answer.final:  # A worker with an earlier release would refuse the flag.
+    if not answer.final:  # A request that 0.9.0 opened refuses the flag.
         values.pop(FINAL_KEY, None)
     if request.state.table is not None:
         values |= {name: value for name, value in answer.params_input.items() if name in PATCH_FIELDS}

@@ -12,10 +12,11 @@ from airflow_handoff._schema import entries
 from airflow_handoff._schema.entries import ChangedValue
 from airflow_handoff._store.audit_log import LogEntry
 from airflow_handoff.hitl import PATCH_FIELDS
-from airflow_handoff.hitl.fields import FieldType, display, resolve_schema_type
+from airflow_handoff.hitl.fields import FieldType, resolve_schema_type
 from airflow_handoff.hitl.fields.containers import Record
 from airflow_handoff.hitl.masking import mask_correction
 from airflow_handoff.hitl.presentation.text import humanize_name, reveal_invisible
+from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.tables.correction import Correction, find_corrections
 from airflow_handoff.hitl.tables.review import Patch, TableReview
 from airflow_handoff.server.services import request_files
@@ -30,7 +31,7 @@ def record_changes(details: entries.Answer, request: StoredRequest, values: Mapp
     """Add how submitted values differ from those that the form showed to an answer's entry. Masks secrets."""
     table = request.state.table if request.state else None
     form = request.question.form
-    shown_values = display.get_default_values(form)
+    shown_values = get_default_values(form)
     fields = {name: value for name, value in shown_values.items() if not (table and name in PATCH_FIELDS)}
     mask_values = request.build_masker()
     cells: list[ChangedValue] = []

@@ -65,7 +65,6 @@ def build_snapshot(
         content = json.dumps({"values": masked_fields["values"], "types": types}).encode()
         snapshot.file = to_stored_file(request_files.archive_file(record, "values.json", content))
         snapshot.values = _truncate_values(_replace_rows_with_counts(masked_fields["values"]))
-        # Earlier releases ignore the file, and must still see that the entry is not complete.
         snapshot.truncated = True
     elif result is not None:
         snapshot.types = types

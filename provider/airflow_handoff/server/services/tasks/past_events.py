@@ -49,19 +49,6 @@ def describe_cleared_item_events(record: RequestRecord, digest: str) -> dict[str
     return {"events": [replace(event, is_cleared=True).serialize() for event in matching]}
 
 
-def recover_answers(record: RequestRecord, after_try: int) -> list[dict[str, Any]]:
-    """Return the answers since the last clear, which is all that a worker before 0.8 asks for."""
-    answers = list[dict[str, Any]]()
-    for event in read_past_events(record, after_try):
-        if event.is_cleared:
-            continue
-        if event.is_countable:
-            answers.append(event.serialize())
-        elif event.kind in ("withdrawal", "unreadable"):
-            answers.clear()
-    return answers
-
-
 def drop_values(event: PastEvent) -> PastEvent:
     """Return an event without what only counting it needs."""
     answer = event.answer.model_copy(update={"params_input": {}, "comment": None})

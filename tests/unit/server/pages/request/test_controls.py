@@ -24,6 +24,7 @@ from airflow_handoff._results import corrections, modelform
 from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import Answer, FormField, Question
+from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Counted, evaluate_event
 from airflow_handoff.operators.hitl import HITLEntryOperator
@@ -311,7 +312,7 @@ def test_the_form_of_airflows_params_tutorial_works():
     HITLEntryOperator(task_id="ask", subject="Try", params=params)
     form = Form(build_form_fields(params), BERLIN)
     values = submit(form, {form.controls["required_field"].id: "Long enough"}).parse_values()
-    assert values == display.get_default_values(form.fields) | {"required_field": "Long enough"}
+    assert values == get_default_values(form.fields) | {"required_field": "Long enough"}
     assert "<strong>favorite</strong>" in rendered(form)
     assert '<option value="Bravo">' in rendered(form)
 

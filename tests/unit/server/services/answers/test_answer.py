@@ -590,7 +590,6 @@ async def test_comment_is_stored_and_audited(api, dag_id):
     assert entry["comment"] == "Fine by me."
     assert (entry["who"], entry["channel"], entry["params_input"]) == ("admin", "approve", {"n": 4})
     assert entry["digest"] == rows.build_question().digest
-    assert entry["door"] == entry["channel"], "the key of 0.1 stays readable"
     twice = await api.approve(dag_id, "gate", comment="a", data={"comment": "b"})
     assert twice.status_code == 400
 

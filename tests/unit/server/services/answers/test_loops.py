@@ -102,5 +102,5 @@ async def test_retry_recovers_only_its_own_iteration(api, dag_id):
     first, *later = [records.read_request(dag_id, "run", "gate", 0, one) for one in passes]
     taken = await api.patch(dag_id, "gate", ["Approve"], map_index=0, region=passes[0])
     assert taken.status_code == 200, taken.text
-    assert [one["chosen_options"] for one in past_events.recover_answers(first, 0)] == [["Approve"]]
-    assert all(past_events.recover_answers(record, 0) == [] for record in later)
+    assert [event.answer.chosen_options for event in past_events.read_past_events(first)] == [("Approve",)]
+    assert all(past_events.read_past_events(record) == [] for record in later)

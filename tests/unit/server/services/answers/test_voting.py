@@ -49,7 +49,8 @@ def ask(dag_id: str, *people: Respondent, form: Any = None, **rules: Any) -> Non
 
 def returned(dag_id: str, index: int = -1, *, after_try: int = 0) -> list[dict[str, Any]]:
     """What the gate reads of its earlier answers."""
-    return past_events.recover_answers(records.read_request(dag_id, "run", "gate", index), after_try)
+    reply = past_events.describe_past_events(records.read_request(dag_id, "run", "gate", index), after_try)
+    return [event for event in reply["events"] if not event.get("is_cleared")]
 
 
 async def facts(api: Any, dag_id: str, user: str) -> dict[str, Any]:
@@ -313,7 +314,7 @@ async def test_escalation_assignee_must_wait(api, dag_id):
     assert 'name="option"' not in page
     early = await api.approve(dag_id, "gate", user="bob")
     assert early.status_code == 403
-    assert "may answer in about " in early.json()["detail"]
+    assert "may answer in " in early.json()["detail"]
     rows.add_task(
         dag_id, "run", "due", age=3700.0, asked=rows.build_question(assigned_users=(ALICE, BOB)),
         policy=Rules(first=(ALICE,), levels=(Level(after=timedelta(hours=1), people=(BOB,)),)),
@@ -465,7 +466,7 @@ async def test_recovery_requires_task_token(api, dag_id, version):
 )
 async def test_recovery_requires_missing_xcom(monkeypatch, status, found, expected):
     """That response proves that the token was checked. Stored values are not trusted."""
-    monkeypatch.setattr(past_events, "recover_answers", lambda record, after_try: found)
+    monkeypatch.setattr(past_events, "describe_past_events", lambda record, after_try: found)
     monkeypatch.setattr(
         records, "read_attempt", {"ti": SimpleNamespace(dag_id="d", run_id="run", task_id="gate")}.get
     )
@@ -480,12 +481,12 @@ async def test_recovery_requires_missing_xcom(monkeypatch, status, found, expect
     async def keep(message):
         sent.append(message)
 
-    path = "/execution/xcoms/d/run/gate/handoff_votes_after_try_0"
+    path = "/execution/xcoms/d/run/gate/handoff_past_events_after_try_0"
     headers = [(b"authorization", b"Bearer " + token)]
     scope = {"type": "http", "method": "GET", "path": path, "headers": headers}
     await HandoffMiddleware(app)(scope, None, keep)
     assert sent[0]["status"] == expected
-    body = {"key": "handoff_votes_after_try_0", "value": found or None}
+    body = {"key": "handoff_past_events_after_try_0", "value": found or None}
     assert sent[1]["body"] == (json.dumps(body).encode() if expected == 200 else airflows)
 
 
