@@ -17,16 +17,17 @@ from tests.upgrade_fixtures.v0_5_0.record import TABLE_PAGE
 from tests.upgrade_fixtures.v0_7_0.record import decide_invoice, is_reminder_shown, wait_for_question
 from tests.upgrade_fixtures.v0_8_0.record import PASSWORD, answer_question
 from tests.upgrade_fixtures.v0_9_0.record import CORRECTED
-from tests.upgrade_fixtures.v0_11_0.record import build_stack, reserve_next_request
+from tests.upgrade_fixtures.v0_11_0.record import reserve_next_request
+from tests.upgrade_fixtures.v0_12_0.record import build_stack
 
 pytestmark = pytest.mark.journey
 
 #: What Ada decides about the invoices of each conversation.
 DECISIONS = {"A": "Approve", "B": "Reject", "C": "Approve"}
-EARLIER_RELEASES = ("0.10.0", "0.9.0", "0.8.0", "0.7.0", "0.6.0", "0.5.0")
+EARLIER_RELEASES = ("0.11.0", "0.10.0", "0.9.0", "0.8.0", "0.7.0", "0.6.0", "0.5.0")
 
 
-@pytest.fixture(scope="module", params=["0.11.0", *mark_full(*EARLIER_RELEASES)])
+@pytest.fixture(scope="module", params=["0.12.0", *mark_full(*EARLIER_RELEASES)])
 def release(request):
     """The version that recorded the requests. CI has the latest one."""
     return request.param
@@ -43,10 +44,9 @@ def mail_server(release):
 def upgraded(release, mail_server, tmp_path_factory):
     """Airflow with the current code on the recorded database. Only the Dag ``results`` is unpaused."""
     folder = tmp_path_factory.mktemp("upgrade")
-    folder_names = {"0.11.0": "v0_11_0", "0.10.0": "v0_10_0", "0.9.0": "v0_9_0", "0.8.0": "v0_8_0"}
-    bundles = FIXTURES / folder_names.get(release, "v0_7_0") / "bundles"
+    folder_name = "v0_7_0" if release in ("0.5.0", "0.6.0") else "v" + release.replace(".", "_")
+    bundles = FIXTURES / folder_name / "bundles"
     env = build_smtp_environment(mail_server[0])
-    env["AIRFLOW__HANDOFF__FILES_PATH"] = f"file://{folder}/files"  # The recorded files are in the database.
     with database(release, folder) as url, build_stack(folder, url, bundles, **env) as stack:
         stack.wait_dag("results")
         unpause(stack, "results")
@@ -219,8 +219,8 @@ def test_stored_draft_keeps_its_vote_and_attachment(upgraded, task_id):
     assert upgraded.xcom("sources", "open", task_id) == "Recorded: We refund 20 EUR."
 
 
-def test_attachment_in_the_database_is_served_and_approved(upgraded):
-    """Grace's recorded reservation has expired."""
+def test_attachment_is_served_and_approved(upgraded):
+    """It is in the database until 0.11.0. Grace's recorded reservation has expired."""
     resume_run(upgraded, "team")
     assert "dag_id=team" in reserve_next_request(upgraded, "grace")
     sha256 = hashlib.sha256(hashlib.shake_256(b"scan").digest(80_000)).hexdigest()
