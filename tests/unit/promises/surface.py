@@ -1,8 +1,7 @@
 """List the public API of the installed package and the SDKs, one line per item.
 
-``public.txt`` holds everything that the releases and the commits 769aa2f, d1a843a and 698f95c9 offered.
-After a release, run this file to add the new items; existing lines are never removed. A module is public only
-if a heading there names it.
+``public.txt`` holds what the manual of the last release shows. Each release writes it again.
+It is a file because autodoc follows the code, so the manual alone would hide a deletion.
 """
 
 from __future__ import annotations
@@ -11,10 +10,11 @@ import ast
 import contextlib
 import importlib
 import inspect
+import pkgutil
 import re
 import sys
 import textwrap
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from importlib.metadata import distribution
 from inspect import Parameter, Signature
@@ -23,6 +23,7 @@ from types import ModuleType
 from typing import Any
 
 import click
+from tests.unit.promises.manual import read_manual
 
 PUBLIC = Path(__file__).with_name("public.txt")
 ROOT = Path(__file__).parents[3]
@@ -45,19 +46,54 @@ MEMBERS = {
     ],
 }
 HEADING = "# "
+#: Configuration or stored data refers to these, so their paths are public, but not their members.
+STORED_PATHS = (
+    "airflow_handoff.operators.conversation.AskingFunctionOperator",
+    "airflow_handoff.operators.pagelink.AnswerPageLink",
+    "airflow_handoff.operators.taskflow.ApprovalFunctionOperator",
+    "airflow_handoff.operators.taskflow.HITLBranchFunctionOperator",
+    "airflow_handoff.operators.taskflow.HITLEntryFunctionOperator",
+    "airflow_handoff.operators.taskflow.HITLFunctionOperator",
+    "airflow_handoff.triggers.hitl.HITLTrigger",
+)
 
 
-def public() -> dict[str, list[str]]:
-    """Return the current API under each heading of ``public.txt``."""
-    headings = promised()
-    readers = {
+def read_current(heading: str, promised_lines: Iterable[str] = ()) -> list[str]:
+    """Return everything that exists today under a heading of ``public.txt``, whether documented or not."""
+    reader = _list_readers().get(heading) or partial(_module, heading, map(_get_name, promised_lines))
+    return sorted(set(reader()))
+
+
+def read_documented() -> dict[str, list[str]]:
+    """Return the lines of ``public.txt`` for a release of the current code and manual."""
+    _add_sdk_to_path()
+    manual = read_manual(ROOT)
+    sections = {}
+    for module, names in sorted(manual.names.items()):
+        lines = read_current(module, names)
+        sections[module] = [line for line in lines if manual.shows(module, _get_name(line))]
+    return sections | {heading: read_current(heading) for heading in _list_readers()}
+
+
+def _list_readers() -> dict[str, Callable[[], Iterable[str]]]:
+    return {
+        "stored paths": lambda: (path for path in STORED_PATHS if pkgutil.resolve_name(path)),
         "command line": lambda: _command("handoff", _object("airflow_handoff.cli", "handoff")),
         "routes": _routes,
         **{folder: partial(_sources, folder) for folder in DECLARED},
         "settings": _settings,
         "what Airflow and pip find": _found,
     }
-    return {name: sorted(set(readers.get(name, partial(_module, name))())) for name in headings}
+
+
+def _get_name(line: str) -> str:
+    return re.split(r"[ (]", line)[0]
+
+
+def _add_sdk_to_path() -> None:
+    path = str(ROOT / "sdks/python/src")
+    if path not in sys.path:
+        sys.path.append(path)
 
 
 def promised() -> dict[str, list[str]]:
@@ -97,11 +133,15 @@ def _object(module: str, name: str) -> Any:
     return getattr(importlib.import_module(module), name)
 
 
-def _module(name: str) -> Iterator[str]:
-    if name == "airflow_handoff_sdk":  # not on sys.path by default
-        sys.path.append(str(_object("airflow_handoff.sdk_path", "python_sdk_path")()))
+def _module(name: str, wanted: Iterable[str]) -> Iterator[str]:
+    """Yield what a module exports, and those of the *wanted* names that it only imports."""
+    _add_sdk_to_path()
     module = importlib.import_module(name)
-    names = getattr(module, "__all__", None) or [*_defined(module), *(set(dir(module)) - set(vars(module)))]
+    exported = getattr(module, "__all__", None) or [
+        *_defined(module),
+        *(set(dir(module)) - set(vars(module))),
+    ]
+    names = {*exported, *(one for one in wanted if hasattr(module, one))}
     values = {one: getattr(module, one) for one in names}
     classes = [value for value in values.values() if inspect.isclass(value)]
     for one, value in values.items():
@@ -253,6 +293,5 @@ def _members(schema: Any, document: Mapping[str, Any], path: str = "") -> Iterat
 
 
 if __name__ == "__main__":
-    before = promised()
-    merged = [[HEADING + heading, *sorted({*before[heading], *lines})] for heading, lines in public().items()]
-    PUBLIC.write_text("".join(f"{line}\n" for section in merged for line in section))
+    sections = [[HEADING + heading, *lines] for heading, lines in read_documented().items()]
+    PUBLIC.write_text("".join(f"{line}\n" for section in sections for line in section))

@@ -1,4 +1,4 @@
-"""The public API stays backward compatible."""
+"""What the manual of the last release shows keeps working."""
 
 from __future__ import annotations
 
@@ -11,12 +11,10 @@ from tests.unit.promises import surface
 
 from airflow_handoff.compat.versions import HAS_NATIVE_DAGS
 
-#: Lines of ``public.txt`` that hold no longer, each with its reason: only what was wrong may go.
-CORRECTED: dict[str, str] = {
-    "sdks/rust/src: pub const SCHEMA_VERSION": "it names the schema of the types, which is a later one now",
-    "airflow_handoff.server.plugin: HandoffPlugin.listeners": "any listener makes Airflow reject other Dags",
-    "airflow_handoff.operators.runtime: ExternalRuntimeOperator.render_template_fields": "it is inherited",
-    "airflow_handoff.server.plugin: QueueListener": "any listener makes Airflow reject other Dags",
+#: Lines of ``public.txt`` that no longer hold, each with the news fragment that has its upgrade step.
+#: A release empties this.
+REMOVED: dict[str, str] = {
+    "airflow_handoff.exceptions: AnswerRefused": "answer-refused",
 }
 #: How a line begins that says how something in Python is called.
 CALL = re.compile(r"[\w.]+(?=\()")
@@ -64,13 +62,38 @@ def _stricter(before: Signature, now: Signature) -> Iterator[str]:
 @pytest.mark.slow
 def test_nothing_public_is_missing() -> None:
     """Every entry in ``public.txt`` still applies, apart from the listed exceptions."""
-    before = surface.promised()
-    now = surface.public()
     missing = {
-        f"{heading}: {what}" for heading, lines in before.items() for what in changes(lines, now[heading])
+        f"{heading}: {what}"
+        for heading, lines in surface.promised().items()
+        for what in changes(lines, surface.read_current(heading, lines))
     }
-    unexpected = sorted(what for what in missing if not any(what.startswith(known) for known in CORRECTED))
-    assert not unexpected, "\n".join(["programs written for an earlier version would miss:", *unexpected])
+    unexpected = sorted(what for what in missing if not what.startswith(tuple(REMOVED)))
+    assert not unexpected, "\n".join(["programs written for the last release would miss:", *unexpected])
+
+
+def test_each_removal_has_an_upgrade_step() -> None:
+    """It becomes part of the changelog."""
+    fragments = {file.name for file in (surface.ROOT / "newsfragments").iterdir()}
+    assert {f"+{name}.upgrade.md" for name in REMOVED.values()} <= fragments
+
+
+@pytest.mark.skipif(not HAS_NATIVE_DAGS, reason="once is enough: with the newest Airflow")
+@pytest.mark.slow
+def test_the_manual_decides_what_is_public() -> None:
+    """Imports, dotted paths and autodoc members count. A name that only lacks an underscore does not."""
+    documented = {
+        f"{heading}.{line.partition('(')[0]}"
+        for heading, lines in surface.read_documented().items()
+        for line in lines
+    }
+    assert documented >= {
+        "airflow_handoff.wire.frames.FrameDecoder",
+        "airflow_handoff.coordinators.GoCoordinator",
+        "airflow_handoff.operators.hitl.Question.has_digest",
+        "airflow_handoff.testing.human.Human.check_all_asked",
+    }
+    assert "airflow_handoff.testing.human.response_of" not in documented
+    assert not any(name.startswith("airflow_handoff.hitl.policy") for name in documented)
 
 
 @pytest.mark.parametrize(
