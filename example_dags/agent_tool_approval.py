@@ -46,7 +46,7 @@ def run_agent(prompt: str | None, history: list[Any], approvals: dict[str, Any])
 # [START agent_tool_approval]
 @dag(schedule=None, description="A user approves each tool call of an agent.", tags=["handoff", "example"])
 def agent_tool_approval() -> None:
-    @task.asking(assigned_users=["ada", "bob"], comment="optional", strict=True)
+    @task.asking(assigned_users=["ada", "bob"], comment="optional")
     def support() -> str:
         from pydantic_ai import ToolApproved, ToolDenied
 

@@ -47,7 +47,7 @@ def expenses_taskflow() -> None:
     def pay_later(expense: Expense) -> float:
         return expense.amount
 
-    @task.asking(strict=True, trigger_rule="none_failed_min_one_success")
+    @task.asking(trigger_rule="none_failed_min_one_success")
     def close(expense: Expense) -> str:
         receipt = ask(f"Has {expense.employee} sent the receipt?", options=["yes", "no"])
         if receipt.choice == "no":

@@ -168,7 +168,7 @@ func wrapBranch(function Function) Function {
 // Approval adds an approval task. If the request is rejected, its direct downstream tasks are skipped.
 //
 // Prefer [Dag.ApproveValue] or [Dag.ApprovalWith]. Unlike them, this task has no policy and releases no value, but
-// it also runs under Airflow's coordinator. The answer applies to a reworded question, unless that is Strict.
+// it also runs under Airflow's coordinator. If the question changes while it is pending, it is asked once more.
 func (d *Dag) Approval(id string, question func(*Context) (Question, error)) *DagTask {
 	task := d.Task(id, func(ctx *Context) (any, error) {
 		request, err := question(ctx)
@@ -176,7 +176,7 @@ func (d *Dag) Approval(id string, question func(*Context) (Question, error)) *Da
 			return nil, err
 		}
 		request.Options = []string{"Approve", "Reject"}
-		answer, err := ctx.askQuestion(request, true) // a new build may have reworded the pending question
+		answer, err := ctx.askQuestion(request, true)
 		if err == nil && answer.Choice() != "Approve" {
 			err = ctx.Follow()
 		}

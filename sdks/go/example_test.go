@@ -138,7 +138,7 @@ func ExampleDeferUntil() {
 
 func ExampleContext_AskHuman() {
 	choose := func(ctx *handoff.Context) (string, error) {
-		answer, err := ctx.AskHuman(handoff.Question{Subject: "Which region?", Options: []string{"eu", "us"}, Strict: true})
+		answer, err := ctx.AskHuman(handoff.Question{Subject: "Which region?", Options: []string{"eu", "us"}})
 		return answer.Choice(), err // the error suspends the task until there is an answer
 	}
 	os.Exit(handoff.New().Task("sales", "choose", handoff.Returning(choose)).Run())

@@ -19,11 +19,11 @@ type Question struct {
 
 	AssignedUsers []messages.HITLUser // defaults to all users
 
-	// If Body or Options differ when the function runs again, the answer applies and the change is logged. Strict fails
-	// the task instead, and AllowChanges omits the log message. A question that has moved to the position of another
-	// always fails the task. Strict also fails a task that continues without asking an answered question again.
-	Strict       bool
+	// An answer applies only to the Body, Options and Params that were shown. If those of the question just answered
+	// differ when the function runs again, it is asked once more. A second change, or a change of an earlier question,
+	// fails the task. Set AllowChanges to apply the answer instead, for a question with a timestamp or a live count.
 	AllowChanges bool
+	Strict       bool // overrides AllowChanges
 }
 
 // Answer is the user's response, or the defaults if the request timed out.
@@ -55,7 +55,7 @@ func (c *Context) AskHuman(question Question) (Answer, error) {
 	return c.askQuestion(question, false)
 }
 
-func (c *Context) askQuestion(question Question, allowsRewording bool) (Answer, error) {
+func (c *Context) askQuestion(question Question, isOnlyQuestion bool) (Answer, error) {
 	if len(question.Options) == 0 {
 		question.Options = []string{"OK"}
 	}
@@ -67,31 +67,33 @@ func (c *Context) askQuestion(question Question, allowsRewording bool) (Answer, 
 	if c.questionError != nil {
 		return Answer{}, c.questionError
 	}
-	if c.replayedCount < len(c.answers) {
-		recorded, _ := c.answers[c.replayedCount].(object)
-		c.replayedCount++
-		c.shownDigests = append(c.shownDigests, computeDigest(question))
-		if err := c.checkQuestion(recorded, question, allowsRewording); err != nil {
-			return Answer{}, err
-		}
-		event, _ := recorded["event"].(object)
-		return parseAnswer(question, event)
-	}
-	detail := messages.CreateHITLDetailPayload{TIID: c.id, Subject: question.Subject, Body: question.Body,
-		Options: question.Options, Defaults: question.Defaults, Params: map[string]any{},
-		AssignedUsers: append([]messages.HITLUser{}, question.AssignedUsers...)}
+	values, fields := object{}, object{}
 	for name, value := range question.Params {
 		plain, err := codec.Normalize(value)
 		if err != nil {
 			return Answer{}, fmt.Errorf("invalid form field %q: %w", name, err)
 		}
-		detail.Params[name] = map[string]any{"value": plain, "description": nil, "schema": map[string]any{}}
+		values[name] = plain
+		fields[name] = object{"value": plain, "description": nil, "schema": object{}}
 	}
+	asked := describeCall(question, values, isOnlyQuestion)
+	if index := c.advance(asked); index < len(c.answers) {
+		change := c.findRefusedChange(index, asked)
+		if change == "" {
+			return parseAnswer(question, c.useAnswer(asked))
+		}
+		if err := c.discardAnswer(&question, &asked, change); err != nil {
+			return Answer{}, err
+		}
+	}
+	detail := messages.CreateHITLDetailPayload{TIID: c.id, Subject: question.Subject, Body: question.Body,
+		Options: question.Options, Defaults: question.Defaults, Params: fields,
+		AssignedUsers: append([]messages.HITLUser{}, question.AssignedUsers...)}
 	if _, err := Send(c, detail); err != nil {
 		return Answer{}, err
 	}
 	message := messages.AwaitInputTask{NextMethod: askMethod, Timeout: formatTimeout(question.Timeout),
-		NextKwargs: object{answersKey: c.answers, subjectKey: question.Subject, contentKey: c.describeContent(question)}}
+		NextKwargs: object{answersKey: c.answers, subjectKey: question.Subject, contentKey: c.describeNewQuestion(asked)}}
 	if c.resumed != nil {
 		message.NextKwargs[resumeKey] = c.resumed
 	}

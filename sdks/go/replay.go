@@ -2,11 +2,13 @@ package airflowhandoff
 
 import (
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 	"sync"
 
+	"airflowhandoff/internal/codec"
 	"airflowhandoff/messages"
 )
 
@@ -19,17 +21,47 @@ const (
 	resumeKey  = "handoff_sdk_resume"
 )
 
-const changeRemedy = "Read data that can change only once, and keep it in the task state store (ctx.State())."
+const (
+	changeRemedy  = "Read data that can change only once, and keep it in the task state store (ctx.State())."
+	orderRemedy   = "If concurrent calls can change their order, ask before you start them."
+	clearWarning  = "Clearing the task asks every question again, and repeats the steps between them."
+	answerNotice  = "**Asked again. The question changed after the last answer, so that answer does not apply.**"
+	timeoutNotice = "**Asked again. The question changed before it timed out.**"
+)
 
 // replay is the progress of a function through its questions. Copies of a Context share it.
 type replay struct {
-	questionLock  sync.Mutex // makes goroutines ask in turn
-	answers       []any      // the answers that this try has received
-	replayedCount int        // how many of them have been replayed
-	mismatched    []int      // the indexes of those that met another question, and so were not returned
-	shownDigests  []string   // the digest that each of those has had in this process
-	questionError error      // set if a changed question must fail the task, even if the function continues
-	suspension    error      // set once a question is open, because a second one would replace it
+	questionLock  sync.Mutex      // makes goroutines ask in turn
+	answers       []any           // the answers that this try has received
+	replayedCount int             // how many of them have been replayed or passed over
+	shown         map[int]content // what each replayed question has shown in this process, by index
+	questionError error           // set if a changed question must fail the task, even if the function continues
+	suspension    error           // set once a question is open, because a second one would replace it
+}
+
+// content is the record of what a question shows. Earlier releases recorded only a part of it, or nothing.
+type content struct {
+	Digest     string   `json:"digest,omitempty"`
+	Options    []string `json:"options,omitempty"`
+	Fields     []string `json:"fields,omitempty"`
+	Values     string   `json:"values,omitempty"` // the digest of the form's initial values
+	Strict     bool     `json:"strict,omitempty"`
+	AskedAgain bool     `json:"asked_again,omitempty"`
+	Twins      []int    `json:"twins,omitempty"` // the earlier questions that showed the same when this one was asked
+}
+
+// call is a question as the running function asks it.
+type call struct {
+	subject string
+	content
+	isOnlyQuestion bool // its subject is then content, instead of its name
+}
+
+// answerRecord is an answer that this try has received.
+type answerRecord struct {
+	subject string
+	content
+	event object
 }
 
 // checkReplayComplete fails a function that has returned although a question has failed, is open or was not
@@ -62,24 +94,30 @@ func (r *replay) checkEarlyOutcome(err error) error {
 	return err
 }
 
-const orderRemedy = "If concurrent calls can change their order, ask before you start them."
-
 // checkUnreadAnswers reports the answers that the function has not asked for again. A strict one may fail the task.
 func (r *replay) checkUnreadAnswers(mayFail bool) error {
-	for index, answer := range r.answers {
-		if index < r.replayedCount && !slices.Contains(r.mismatched, index) {
+	for _, index := range r.listUnread() {
+		answer := r.readRecord(index)
+		if answer.hasOneOption() {
 			continue
 		}
-		recorded, _ := answer.(object)
-		event, _ := recorded["event"].(object)
 		text := fmt.Sprintf("Question %d (%q) is no longer asked, so its answer [%s] was not read. %s %s", index+1,
-			recorded["subject"], strings.Join(listChosenOptions(event), ", "), changeRemedy, orderRemedy)
-		if mayFail && isStrict(answer) {
+			answer.subject, strings.Join(listChosenOptions(answer.event), ", "), changeRemedy, orderRemedy)
+		if mayFail && answer.Strict {
 			return Fail(text)
 		}
 		Logger(sdkLogger).Warn(text)
 	}
 	return nil
+}
+
+func (r *replay) listUnread() (indexes []int) {
+	for index := r.replayedCount; index < len(r.answers); index++ {
+		if stored, _ := r.answers[index].(object); stored["dropped"] != true {
+			indexes = append(indexes, index)
+		}
+	}
+	return indexes
 }
 
 // readAnswers returns the answers that this try has received.
@@ -93,98 +131,177 @@ func readAnswers(tiContext messages.TIRunContext) []any {
 	return append(earlierAnswers, latest)
 }
 
-// describeContent returns the record of what a new question shows, with the replayed questions that show the same.
-func (c *Context) describeContent(question Question) object {
-	digest := computeDigest(question)
-	content := object{"digest": digest, "options": question.Options}
-	if question.Strict {
-		content["strict"] = true
+func (r *replay) readRecord(index int) (answer answerRecord) {
+	stored, _ := r.answers[index].(object)
+	answer.subject, _ = stored["subject"].(string)
+	answer.event, _ = stored["event"].(object)
+	if stored["content"] != nil {
+		_ = convert(stored["content"], &answer.content, codec.Exact) // this SDK wrote it
 	}
-	var twins []int
-	for index, shown := range c.shownDigests {
-		if shown == digest {
-			twins = append(twins, index+1)
-		}
-	}
-	if len(twins) > 0 {
-		content["twins"] = twins
-	}
-	return content
+	return answer
 }
 
-// areTwins reports whether two questions showed the same when the later one was asked, as in a loop.
-func (c *Context) areTwins(first, second int) bool {
-	twins, _ := getContent(c.answers[max(first, second)-1])["twins"].([]any)
-	return slices.Contains(twins, any(int64(min(first, second))))
+func (a answerRecord) hasOneOption() bool { return len(a.Options) == 1 }
+
+func (a answerRecord) isFromUser() bool {
+	return a.event["error"] == nil && a.event["timedout"] != true
 }
 
-// computeDigest returns the same digest as the other SDKs.
-func computeDigest(question Question) string {
+// describeCall returns what a question shows. values has the initial values of its form.
+func describeCall(question Question, values object, isOnlyQuestion bool) call {
 	hash := sha256.New()
 	for _, part := range append([]string{question.Subject, question.Body}, question.Options...) {
 		fmt.Fprintf(hash, "%d:%s", len(part), part)
 	}
-	return fmt.Sprintf("v1:%x", hash.Sum(nil))
+	var fields []string
+	for name := range values {
+		fields = append(fields, name)
+	}
+	slices.Sort(fields)
+	valuesText, _ := json.Marshal(values) // it sorts the keys of maps
+	shown := content{
+		Digest:  fmt.Sprintf("v1:%x", hash.Sum(nil)), // the same as in the other SDKs
+		Options: question.Options,
+		Fields:  fields,
+		Values:  fmt.Sprintf("%x", sha256.Sum256(valuesText)),
+		Strict:  question.Strict || !question.AllowChanges,
+	}
+	return call{question.Subject, shown, isOnlyQuestion}
 }
 
-// getContent returns nil for an answer that an earlier release recorded.
-func getContent(answer any) object {
-	recorded, _ := answer.(object)
-	content, _ := recorded["content"].(object)
-	return content
+// describeChange returns "" if a question is as recorded, as far as it is recorded.
+func (a answerRecord) describeChange(asked call) string {
+	switch {
+	case a.subject != asked.subject:
+		return fmt.Sprintf("its subject is now %q", asked.subject)
+	case a.Digest == "":
+		return ""
+	case !slices.Equal(a.Options, asked.Options):
+		return "its options differ"
+	case a.Digest != asked.Digest:
+		return "its body differs"
+	case a.Values != "" && a.Values != asked.Values:
+		return "the initial values of its form differ"
+	}
+	return ""
 }
 
-func isStrict(answer any) bool {
-	return getContent(answer)["strict"] == true
-}
-
-// checkQuestion returns an error if the recorded answer must not apply to the question.
-func (c *Context) checkQuestion(recorded object, question Question, allowsRewording bool) error {
-	if recorded["subject"] != question.Subject && !allowsRewording {
-		c.mismatched = append(c.mismatched, c.replayedCount-1)
-		if slices.ContainsFunc(c.answers[c.replayedCount-1:], isStrict) { // A retry would not know that answer.
-			c.questionError = c.checkUnreadAnswers(true)
-			return c.questionError
+// advance passes over the questions with one option that are no longer asked, and returns the index of the answer
+// that belongs to a call. That is len(r.answers) for a new question.
+func (r *replay) advance(asked call) int {
+	var applicable, sameSubject, reworded []int
+	fallback := len(r.answers)
+	for _, index := range r.listUnread() {
+		answer := r.readRecord(index)
+		if answer.subject == asked.subject && r.findRefusedChange(index, asked) == "" {
+			applicable = append(applicable, index)
+			break
 		}
-		return fmt.Errorf("question %d changed from %q to %q: a task must ask the same questions in the same order "+
-			"each time it runs. %s %s",
-			c.replayedCount, recorded["subject"], question.Subject, orderRemedy, changeRemedy)
-	}
-	digest := computeDigest(question)
-	if content := getContent(recorded); content == nil || content["digest"] == digest {
-		return nil
-	}
-	heading := fmt.Sprintf("Question %d (%q) changed after it was asked", c.replayedCount, recorded["subject"])
-	allowsChanges := question.AllowChanges && !question.Strict
-	for index, other := range c.answers {
-		if getContent(other)["digest"] == digest && !(allowsChanges && c.areTwins(c.replayedCount, index+1)) {
-			c.questionError = Fail(fmt.Sprintf("%s: it now equals question %d, which would get the wrong answer. %s",
-				heading, index+1, changeRemedy))
-			return c.questionError
+		if answer.subject == asked.subject {
+			sameSubject = append(sameSubject, index)
+		} else if r.mayBeChangedLatest(index, asked) {
+			reworded = append(reworded, index)
+		}
+		if !answer.hasOneOption() {
+			fallback = index
+			break
 		}
 	}
-	change := describeChange(recorded, question)
-	if question.Strict {
-		c.questionError = Fail(fmt.Sprintf("%s: %s. %s", heading, change, changeRemedy))
-		return c.questionError
+	index := slices.Concat(applicable, sameSubject, reworded, []int{fallback})[0]
+	for _, answer := range r.answers[r.replayedCount:index] {
+		answer.(object)["dropped"] = true
 	}
-	if !question.AllowChanges && recorded["reported"] != true {
-		recorded["reported"] = true
-		Logger(sdkLogger).Warn(fmt.Sprintf("%s: %s. Its answer still applies. %s Set Strict to fail instead, or "+
-			"AllowChanges if the change is harmless.", heading, change, changeRemedy))
+	r.replayedCount = index
+	return index
+}
+
+// mayBeChangedLatest reports whether a call can be a new version of the question just answered, which has this index.
+func (r *replay) mayBeChangedLatest(index int, asked call) bool {
+	answer := r.readRecord(index)
+	// Steps such as "Fix the file" and "Upload the rates" all have the same option.
+	if answer.hasOneOption() && dropDigits(answer.subject) != dropDigits(asked.subject) {
+		return false
 	}
+	hasSameOptions := answer.Digest == "" || slices.Equal(answer.Options, asked.Options)
+	hasSameFields := answer.Values == "" || slices.Equal(answer.Fields, asked.Fields)
+	isSimilar := answer.subject == asked.subject || asked.isOnlyQuestion || hasSameOptions && hasSameFields
+	return isSimilar && index == len(r.answers)-1
+}
+
+func dropDigits(subject string) string {
+	return strings.Join(strings.FieldsFunc(subject, func(char rune) bool { return '0' <= char && char <= '9' }), "")
+}
+
+// findRefusedChange describes the change because of which an answer must not apply to a call, or returns "".
+func (r *replay) findRefusedChange(index int, asked call) string {
+	answer := r.readRecord(index)
+	change := answer.describeChange(asked)
+	if change == "" {
+		return ""
+	}
+	for otherIndex := range r.answers {
+		other := r.readRecord(otherIndex)
+		isEqual := other.Digest != "" && other.describeChange(asked) == ""
+		if isEqual && (asked.Strict || !r.areTwins(index, otherIndex)) {
+			return fmt.Sprintf("it now equals question %d, which would get the wrong answer", otherIndex+1)
+		}
+	}
+	if asked.Strict || answer.subject != asked.subject && !asked.isOnlyQuestion {
+		return change
+	}
+	return ""
+}
+
+// areTwins reports whether two questions showed the same when the later one was asked, as in a loop.
+func (r *replay) areTwins(firstIndex, secondIndex int) bool {
+	return slices.Contains(r.readRecord(max(firstIndex, secondIndex)).Twins, min(firstIndex, secondIndex)+1)
+}
+
+// useAnswer returns the event of the next answer.
+func (r *replay) useAnswer(asked call) object {
+	if r.shown == nil {
+		r.shown = map[int]content{}
+	}
+	r.shown[r.replayedCount] = asked.content
+	r.replayedCount++
+	return r.readRecord(r.replayedCount - 1).event
+}
+
+// discardAnswer discards the next answer, and prepares its changed question to be asked again. It fails the task if
+// the question cannot be asked again.
+func (r *replay) discardAnswer(question *Question, asked *call, change string) error {
+	index := r.replayedCount
+	answer := r.readRecord(index)
+	heading := fmt.Sprintf("Question %d (%q) changed after it was asked: %s.", index+1, answer.subject, change)
+	remedy := changeRemedy + " Set AllowChanges if only a count or a time changes. " + orderRemedy
+	if !r.mayBeChangedLatest(index, *asked) {
+		r.questionError = Fail(fmt.Sprintf("%s %s %s", heading, remedy, clearWarning))
+	} else if answer.AskedAgain {
+		r.questionError = Fail(fmt.Sprintf("%s It has already been asked again. %s %s", heading, remedy, clearWarning))
+	}
+	if r.questionError != nil {
+		return r.questionError
+	}
+	Logger(sdkLogger).Warn(fmt.Sprintf("%s Asking it again. %s", heading, remedy))
+	r.answers = r.answers[:index]
+	asked.AskedAgain = true
+	notice := timeoutNotice
+	if answer.isFromUser() {
+		notice = answerNotice
+		question.Defaults = nil // A timeout must not overrule that user.
+	}
+	question.Body = strings.TrimSuffix(notice+"\n\n"+question.Body, "\n\n")
 	return nil
 }
 
-func describeChange(recorded object, question Question) string {
-	if recorded["subject"] != question.Subject {
-		return "its subject differs"
+// describeNewQuestion returns the record of a call, with the replayed questions that show the same.
+func (r *replay) describeNewQuestion(asked call) content {
+	for index := range r.replayedCount {
+		if shown := r.shown[index]; shown.Digest == asked.Digest && shown.Values == asked.Values {
+			asked.Twins = append(asked.Twins, index+1)
+		}
 	}
-	options, _ := getContent(recorded)["options"].([]any)
-	if !slices.EqualFunc(options, question.Options, func(before any, now string) bool { return before == now }) {
-		return "its options differ"
-	}
-	return "its body differs"
+	return asked.content
 }
 
 // copyValue returns a deep copy of a decoded value, so that a function cannot change a recorded answer.

@@ -156,12 +156,16 @@ func TestResultAboveMaxMapLengthIsStoredWithoutALength(t *testing.T) {
 	expect(t, len(rows), 2000)
 }
 
-func TestApprovalSurvivesARewordedSubject(t *testing.T) {
-	ctx := NewTestContext(TestInputs{})
-	ctx.answers = []any{object{"subject": "Pay?", "event": object{"chosen_options": []any{"Approve"}}}}
-	task := NewDag("test").Approval("test", func(*Context) (Question, error) { return Question{Subject: "Pay now?"}, nil })
-	choice, err := task.function(ctx)
-	expect(t, []any{choice, err}, []any{"Approve", nil})
+func TestApprovalAppliesToAnotherSubjectOnlyIfChangesAreAllowed(t *testing.T) {
+	for allowsChanges, want := range map[bool]string{true: "Approve", false: ""} {
+		ctx := NewTestContext(TestInputs{})
+		ctx.answers = []any{object{"subject": "Pay 42?", "event": object{"chosen_options": []any{"Approve"}}}}
+		task := NewDag("test").Approval("test", func(*Context) (Question, error) {
+			return Question{Subject: "Pay 4200?", AllowChanges: allowsChanges}, nil
+		})
+		choice, err := task.function(ctx)
+		expect(t, []any{choice, err == nil}, []any{want, allowsChanges})
+	}
 }
 
 func TestTheProgramNeverApprovesAPolicyItself(t *testing.T) {

@@ -338,7 +338,7 @@ def test_asking_two_questions(human: Human) -> None:
             second = ask(
                 "How much?", name="amount", form=Expense, assigned_users=["grace"], body=first.choice
             )
-            assert charged == "2026-03-01T00:00:00Z"
+            assert charged == datetime(2026, 3, 1, tzinfo=timezone.utc)
             return [first.choice, second.form.amount, second.respondent.id, second.form.purpose]
 
         talk()
@@ -367,10 +367,11 @@ def test_changed_sequence_reports_the_difference(human: Human) -> None:
         talk()
 
     human.will("talk", "OK")
+    human.will("talk", "OK")
     run = human.run(flow)
     error = run.errors["talk"]
     assert isinstance(error, QuestionsChanged)
-    assert "'Question 1?' to 'Question 2?'" in str(error)
+    assert "'Question 2?' to 'Question 3?'" in str(error)
     assert run.tries("talk") == 1
 
 

@@ -196,10 +196,10 @@ def fetch_once_results(context: Mapping[str, Any], retries: int | None) -> list[
     return _fetch_list(context["ti"], f"{Call.ONCE_RESULTS}{cleared_try_number}")
 
 
-def record_once_result(ti: Any, name: str, value: Any) -> None:
+def record_once_result(ti: Any, name: str, value: Any, types: Mapping[str, Any]) -> None:
     """Store a result of ``once()`` in the audit log. This also succeeds without the plugin."""
     # It is sent as text because Airflow also stores the XCom, and a database refuses some JSON values.
-    comms.push_to_database(ti, XCom.ONCE, json.dumps({"name": name, "value": value}))
+    comms.push_to_database(ti, XCom.ONCE, json.dumps({"name": name, "value": value, "types": types}))
 
 
 def fetch_drafts(ti: Any, retries: int | None, round_number: int) -> StoredDrafts | None:

@@ -73,6 +73,8 @@ def restore_types(
     if isinstance(original, str):
         if not _has_template_syntax(original, environment):
             return rendered if isinstance(rendered, str) else original
+        if "options" in names:
+            return _restore_option_texts(rendered)
         return rendered if _NAME_LISTS.isdisjoint(names) else _parse_list_text(rendered)
     if type(original) is dict and type(rendered) is dict:
         is_policy = not {"policy", "groups", "escalation"}.isdisjoint(names)
@@ -87,6 +89,12 @@ def restore_types(
             restore_types(item, rendered_item, item_names, environment) for item, rendered_item in pairs
         )
     return rendered
+
+
+def _restore_option_texts(rendered: object) -> object:
+    if isinstance(rendered, list | tuple):
+        return list(map(_restore_option_texts, rendered))
+    return str(rendered) if isinstance(rendered, int | float) else rendered
 
 
 def _parse_list_text(value: object) -> object:

@@ -99,6 +99,11 @@ def to_string_list(value: Any) -> list[str]:
 
     Numbers are converted to strings, because native template rendering turns numeric strings into numbers.
     """
+    return [str(item) if isinstance(item, (int, float)) else item for item in flatten_list(value)]
+
+
+def flatten_list(value: Any) -> list[Any]:
+    """Convert one value or a possibly nested list to a flat list."""
     items: list[Any]
     if isinstance(value, (set, frozenset)):
         # The order of a set differs between processes, which would change the digest.
@@ -107,14 +112,9 @@ def to_string_list(value: Any) -> list[str]:
         items = list(value)
     else:
         items = [value]
-    flat: list[str] = []
+    flat: list[Any] = []
     for item in items:
-        if isinstance(item, (list, tuple)):
-            flat += to_string_list(item)
-        elif isinstance(item, (int, float)):
-            flat.append(str(item))
-        else:
-            flat.append(item)
+        flat += flatten_list(item) if isinstance(item, (list, tuple)) else [item]
     return flat
 
 

@@ -5,24 +5,22 @@ Airflow 3.3+ has a task state store. Older versions use the audit log, through t
 
 from __future__ import annotations
 
-import contextlib
 import hashlib
-import inspect
 import json
 import logging
-from collections.abc import Callable, Coroutine, Mapping
-from typing import Any
-
-from pydantic_core import to_jsonable_python
+from collections.abc import Callable, Mapping
+from typing import Any, NamedTuple
 
 from airflow_handoff._airflow import plugin_calls
-from airflow_handoff._request.coroutines import await_result, is_event_loop_running
 from airflow_handoff._schema import formats, keys
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.errors import AirflowFailException
 from airflow_handoff.exceptions import HandoffError
 
 log = logging.getLogger(__name__)
+
+#: The paths of the values of each type, by its stored name.
+TypePaths = dict[str, list[list[str | int]]]
 
 
 class OnceUncertain(HandoffError, AirflowFailException):
@@ -35,95 +33,38 @@ class OnceUncertain(HandoffError, AirflowFailException):
         )
 
 
-def compute_result(name: str, function: Callable[[], Any]) -> Any:
-    """Call the function of ``once()``, and convert its result to JSON types.
+class OnceResult(NamedTuple):
+    """A result in JSON types, and where it had others. Results from before 0.13 have no *types*."""
 
-    A value without a JSON form is never an error, because the side effect has already happened.
-    """
-    value = function()
-    if inspect.iscoroutine(value):
-        value = _run_coroutine(name, value)
-    lost_types: set[str] = set()
-    try:
-        text = json.dumps(_convert_to_json(value, lost_types, enclosing=()))
-    except Exception:  # For example, it is nested too deeply, or is an integer with thousands of digits.
-        lost_types.add(type(value).__name__)
-        text = json.dumps(_convert_to_text(value))
-    if lost_types:
-        log.warning(
-            "once(%r) cannot store a value of type %s, and returns its text instead. To use the result, "
-            'return JSON types, for example frame.to_dict("records") for a DataFrame.',
-            name,
-            " or ".join(sorted(lost_types)),
-        )
-    return json.loads(text, parse_constant=_parse_special_float)
+    value: Any
+    types: TypePaths
 
 
-def _parse_special_float(name: str) -> float | None:
-    """Keep infinity. NaN is how pandas represents a missing value."""
-    return None if name == "NaN" else float(name)
-
-
-def _convert_to_text(value: object) -> str:
-    try:
-        return str(value)
-    except Exception:
-        return f"<{type(value).__name__}>"
-
-
-def _convert_to_json(value: object, lost_types: set[str], enclosing: tuple[int, ...]) -> Any:
-    """Convert a value, and collect the types of the parts that become text.
-
-    :param enclosing: The IDs of the containers around it, among which it is if it refers to itself.
-    """
-
-    def convert_other(part: Any) -> Any:
-        if type(part).__module__ == "numpy" and hasattr(part, "tolist") and part.dtype.kind in "biuf":
-            return part.tolist()  # The text "False" would be true.
-        lost_types.add(type(part).__name__)
-        return _convert_to_text(part)
-
-    if id(value) in enclosing:
-        return convert_other(value)
-    # Pydantic raises for NaT, binary data and cycles, and so can a custom serializer or an iterator.
-    with contextlib.suppress(Exception):
-        return to_jsonable_python(value, fallback=convert_other)
-    enclosing = (*enclosing, id(value))
-    if isinstance(value, Mapping):
-        return {str(key): _convert_to_json(item, lost_types, enclosing) for key, item in value.items()}
-    if isinstance(value, (list, tuple)):
-        return [_convert_to_json(item, lost_types, enclosing) for item in value]
-    return None if type(value).__name__ == "NaTType" else convert_other(value)
-
-
-def _run_coroutine(name: str, coroutine: Coroutine[Any, Any, Any]) -> Any:
-    if is_event_loop_running():
-        coroutine.close()
-        raise AirflowFailException(
-            f"once({name!r}) cannot run an async function inside another one. Define the @task.asking "
-            'function with "def" instead of "async def". once() then runs async functions.'
-        )
-    return await_result(coroutine)
-
-
-def run_once(context: Mapping[str, Any], retries: int | None, name: str, call: Callable[[], Any]) -> Any:
+def run_once(
+    context: Mapping[str, Any], retries: int | None, name: str, call: Callable[[], OnceResult]
+) -> OnceResult:
     """Return the result that an attempt since the last clear stored, or else call and store it."""
     # On Airflow 3.3+, only earlier releases of Handoff wrote these.
     for entry in plugin_calls.fetch_once_results(context, retries):
         if entry["name"] == name:
             if "json" in entry:
-                return json.loads(entry["json"])
+                return OnceResult(json.loads(entry["json"]), _read_types(entry))
             if "value" not in entry:
                 raise OnceUncertain(name, "it was too large for the audit log or cannot be decrypted")
-            return entry["value"]
+            return OnceResult(entry["value"], _read_types(entry))
     if context.get("task_state_store") is None:
         return _call_once_with_audit_log(context, retries, name, call)
     return _call_once_with_state_store(context, retries, name, call)
 
 
+def _read_types(entry: Mapping[str, Any]) -> TypePaths:
+    types: TypePaths = json.loads(entry.get("types", "{}"))
+    return types
+
+
 def _call_once_with_state_store(
-    context: Mapping[str, Any], retries: int | None, name: str, call: Callable[[], Any]
-) -> Any:
+    context: Mapping[str, Any], retries: int | None, name: str, call: Callable[[], OnceResult]
+) -> OnceResult:
     ti = context["ti"]
     store = context["task_state_store"]
     key = keys.ONCE_RESULT + hashlib.sha256(name.encode()).hexdigest()[:32]
@@ -135,7 +76,7 @@ def _call_once_with_state_store(
         if stored_entry["try_number"] <= plugin_calls.find_last_cleared_try(ti, retries) < ti.try_number:
             raise OnceUncertain(name, "retries was lowered, so a clear is indistinguishable from a retry")
         if "json" in stored_entry:
-            return json.loads(stored_entry["json"])
+            return OnceResult(json.loads(stored_entry["json"]), _read_types(stored_entry))
         started_try = stored_entry["try_number"]
         if started_try < ti.try_number:  # Within a try, a question has interrupted it.
             log.warning("Running once(%r) again because it did not finish in try %d.", name, started_try)
@@ -146,9 +87,10 @@ def _call_once_with_state_store(
         "try_number": ti.try_number,
     }
     comms.set_task_state(store, key, entry)
-    value = call()
-    _store_result(name, lambda: comms.set_task_state(store, key, {**entry, "json": json.dumps(value)}))
-    return value
+    result = call()
+    finished_entry = {**entry, "json": json.dumps(result.value), "types": json.dumps(result.types)}
+    _store_result(name, lambda: comms.set_task_state(store, key, finished_entry))
+    return result
 
 
 def _is_since_clear(ti: Any, stored_entry: Mapping[str, Any], scope: str) -> bool:
@@ -162,8 +104,8 @@ def _is_since_clear(ti: Any, stored_entry: Mapping[str, Any], scope: str) -> boo
 
 
 def _call_once_with_audit_log(
-    context: Mapping[str, Any], retries: int | None, name: str, call: Callable[[], Any]
-) -> Any:
+    context: Mapping[str, Any], retries: int | None, name: str, call: Callable[[], OnceResult]
+) -> OnceResult:
     ti = context["ti"]
     attempts = plugin_calls.fetch_attempts(ti)
     tries_since_clear = ti.try_number - plugin_calls.find_last_cleared_try(ti, retries)
@@ -175,10 +117,10 @@ def _call_once_with_audit_log(
         raise OnceUncertain(name, "retries was lowered, so a clear is indistinguishable from a retry")
     elif len(attempts["ids"]) > 1 and not attempts["log_complete"]:
         raise OnceUncertain(name, "the audit log was cleaned")
-    value = call()
+    result = call()
     if attempts is not None:
-        _store_result(name, lambda: plugin_calls.record_once_result(ti, name, value))
-    return value
+        _store_result(name, lambda: plugin_calls.record_once_result(ti, name, result.value, result.types))
+    return result
 
 
 def _store_result(name: str, save: Callable[[], None]) -> None:

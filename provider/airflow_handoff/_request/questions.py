@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from airflow_handoff._request.arguments import deduplicate_options, describe_list_error, to_string_list
+from airflow_handoff._request.arguments import deduplicate_options, describe_list_error, flatten_list
 from airflow_handoff._request.assignees import parse_users
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.question import Question
@@ -35,7 +35,7 @@ def build_question(
     """
     if isinstance(options, (str, Mapping)) or not isinstance(options, Iterable):
         raise InvalidQuestion(describe_list_error("options", options))
-    option_names = deduplicate_options(to_string_list(options))
+    option_names = deduplicate_options(flatten_list(options))
     problems = find_option_problems(option_names)
     if defaults is not None:
         problems += find_default_problems(defaults, option_names, multiple)

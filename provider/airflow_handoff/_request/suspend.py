@@ -122,6 +122,8 @@ def render_row_body(state: RequestState) -> str | None:
         from airflow_handoff.hitl.presentation.result import render_full_body
 
         body = render_full_body(state)
+    if state.asked_again:
+        body = "\n\n".join(filter(None, (f"**Asked again. {state.asked_again}**", body)))
     # The plugin records the channel of each vote, and adds the current status to the Airflow UI.
     if state.policy is None or all(vote.channel for vote in state.votes):
         return body

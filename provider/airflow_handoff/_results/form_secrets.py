@@ -165,10 +165,36 @@ def _get_values_by_input_key(value: object) -> Mapping[str, Any]:
 
 def hash_public_values(params: Mapping[str, Any]) -> str:
     """Return the digest of a form's initial values. Secrets are left out, because it could reveal them."""
+    return hash_value(_get_public_values(params), str)
+
+
+def hash_passed_values(form: object, params: Mapping[str, Any]) -> str:
+    """Like :func:`hash_public_values`, without the defaults of the models in *form*."""
+    return hash_value(_drop_model_defaults(form, _get_public_values(params)), str)
+
+
+def _get_public_values(params: Mapping[str, Any]) -> Any:
     values = {}
     for name, param in params.items():
         if not isinstance(param, Param):
             values[name] = param
         elif has_default(param):
             values[name] = mask_passwords(param.value, param.schema)
-    return hash_value(secrets.redact_in_task(values), str)
+    return secrets.redact_in_task(values)
+
+
+def _drop_model_defaults(value: Any, json_value: Any) -> Any:
+    if isinstance(value, list | tuple) and isinstance(json_value, list) and len(value) == len(json_value):
+        return list(map(_drop_model_defaults, value, json_value))
+    if not isinstance(json_value, dict):
+        return json_value
+    unset_keys = set()
+    if isinstance(value, BaseModel):
+        unset_names = type(value).model_fields.keys() - value.model_fields_set
+        unset_keys = {keys.get_input_key(type(value), name) for name in unset_names}
+    parts = _get_values_by_input_key(value)
+    return {
+        key: _drop_model_defaults(parts.get(key), item)
+        for key, item in json_value.items()
+        if key not in unset_keys
+    }

@@ -6,6 +6,7 @@ import functools
 import hashlib
 import json
 import math
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
@@ -27,6 +28,10 @@ except ImportError as error:
 
 #: The column that shows an unnamed index.
 INDEX = "index"
+_MIXED_TYPES_ADVICE = (
+    "which Airflow cannot pass in a DataFrame. Convert the column, for example with .astype('string') or "
+    "pandas.to_numeric()."
+)
 #: The Python class of the values, for each test of an Arrow type.
 _PYTHON_TYPES = (
     (pa.types.is_boolean, bool),
@@ -73,6 +78,7 @@ class FrameColumn:
             array = pa.array(values, from_pandas=True)
         except (pa.ArrowException, TypeError, ValueError, OverflowError) as error:
             _raise_for_mixed_types(name, values, error)
+        _check_single_type(name, values)
         if isinstance(array, pa.ChunkedArray):
             array = array.combine_chunks()
         if pa.types.is_dictionary(array.type):
@@ -251,6 +257,54 @@ def _has_intervals(values: pd.Series | pd.Index) -> bool:
     return isinstance(values.dtype, pd.IntervalDtype)
 
 
+def _check_single_type(name: str, values: pd.Series | pd.Index) -> None:
+    """Refuse a mixture that pyarrow converts to one type, such as a number that becomes a date in 1970."""
+    is_categorical = isinstance(values.dtype, pd.CategoricalDtype)
+    if not pd.api.types.is_object_dtype(values.dtype.categories.dtype if is_categorical else values.dtype):
+        return
+    if set(map(type, values)) <= {str, type(None)}:  # Most such columns have text.
+        return
+    first_parts: dict[tuple[Any, ...], tuple[str, object]] = {}
+    for row, cell in enumerate(values, 1):
+        for path, part in _iter_parts(cell, ()):
+            kind = _classify_value(part)
+            first_kind, first_part = first_parts.setdefault(path, (kind, part))
+            if kind != first_kind:
+                raise InvalidQuestion(
+                    f"Row {row}, column {name!r} has a {_name_type(part)} among {_name_type(first_part)} "
+                    f"values, {_MIXED_TYPES_ADVICE}"
+                )
+
+
+def _iter_parts(value: object, path: tuple[Any, ...]) -> Iterator[tuple[tuple[Any, ...], object]]:
+    """Yield the scalars in a cell. Those with the same path must share an Arrow type."""
+    if isinstance(value, dict):
+        for key, item in value.items():
+            yield from _iter_parts(item, (*path, key))
+    elif pd.api.types.is_list_like(value):
+        for item in value:  # type: ignore[attr-defined]
+            yield from _iter_parts(item, (*path, None))
+    elif not pd.isna(value):
+        yield path, value
+
+
+def _classify_value(value: Any) -> str:
+    if isinstance(value, datetime):
+        return "zoned" if value.tzinfo else "naive"
+    if pd.api.types.is_bool(value):
+        return "bool"
+    if isinstance(value, timedelta):
+        return "timedelta"
+    if isinstance(value, str):
+        return "str"
+    return "number" if pd.api.types.is_number(value) else type(value).__name__
+
+
+def _name_type(value: object) -> str:
+    is_naive = isinstance(value, datetime) and value.tzinfo is None
+    return f"naive {type(value).__name__}" if is_naive else type(value).__name__
+
+
 def _raise_for_mixed_types(name: str, values: pd.Series | pd.Index, error: Exception) -> NoReturn:
     numbered_cells = [(row, cell) for row, cell in enumerate(values, 1) if pd.isna(cell) is not True]
     first_type = type(numbered_cells[0][1]) if numbered_cells else object
@@ -262,7 +316,4 @@ def _raise_for_mixed_types(name: str, values: pd.Series | pd.Index, error: Excep
         )
     else:
         problem = f"The column {name!r} has values of type {first_type.__name__}"
-    raise InvalidQuestion(
-        f"{problem}, which Airflow cannot pass in a DataFrame. Convert the column, for example with "
-        ".astype('string') or pandas.to_numeric()."
-    ) from error
+    raise InvalidQuestion(f"{problem}, {_MIXED_TYPES_ADVICE}") from error

@@ -6,12 +6,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from airflow_handoff._results import corrections, display, transport
+from airflow_handoff._results import corrections, display, transport, validated
 from airflow_handoff._results.modelform import to_form_value
 from airflow_handoff._results.table import ResultTable
 from airflow_handoff._results.table_release import PatchedTable
 from airflow_handoff._results.values import build_diff, is_frame
+from airflow_handoff.compat import secrets
 from airflow_handoff.hitl.fields import resolve_field_type
+from airflow_handoff.hitl.masking import mask_passwords
 from airflow_handoff.hitl.question import FormField, to_field_name
 from airflow_handoff.hitl.tables.review import Patch, Row, TableReview
 from airflow_handoff.hitl.validation import MAX_REASONS
@@ -76,6 +78,10 @@ class PendingResult:
                 raise ValueError(
                     f"field {key!r}: the correction would be lost, because the old value is put back."
                 )
+            if change := validated.find_change(old_values.get(key), value, new_values.get(key), (key,)):
+                shown_value = mask_passwords(new_values.get(key), form[to_field_name(key)].schema)
+                reason = validated.describe_change(change, secrets.redact_in_task({key: shown_value}))
+                raise ValueError(f"field {change.name!r}: {reason}")
         new_fields = self._serialize_fields(received_result)
         changed_keys = [key for key in old_fields | new_fields if old_fields.get(key) != new_fields.get(key)]
         diff = build_diff(old_fields, new_fields, changed_keys)

@@ -20,7 +20,17 @@ from airflow_handoff._schema.formats import AUDIT_ENTRY, OBJECT, RECOVERY, Forma
 from airflow_handoff._schema.keys import Event
 
 #: The fields that are dropped from an oversized entry, in this order. They are listed in ``omitted``.
-_DROPPABLE_FIELDS = ("question", "params_input", "encrypted", "value", "votes", "changed", "note", "comment")
+_DROPPABLE_FIELDS = (
+    "question",
+    "params_input",
+    "encrypted",
+    "encrypted_types",
+    "value",
+    "votes",
+    "changed",
+    "note",
+    "comment",
+)
 #: Finds the attempt of a damaged entry, as the history's queries do.
 _ATTEMPT_ID_PATTERN = re.compile(r'"ti_id": "(.{36})')
 
@@ -459,6 +469,8 @@ class Once(Details):
 
     name: str
     encrypted: str | None = None
+    #: The paths of its decimals, dates, times and durations.
+    encrypted_types: str | None = None
     value: Any = None
 
     @property

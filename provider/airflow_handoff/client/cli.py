@@ -366,7 +366,13 @@ def answer(
         result = client.answer(
             ref, list(options), values, comment, final=final, try_number=try_number, digest=digest
         )
-    print_result(result, as_json, f"Answered {ref}: {', '.join(options)}")
+    print_result(result, as_json, f"Answered {ref}: {', '.join(options)}\n{_describe_validation(ref)}")
+
+
+def _describe_validation(ref: RequestRef | None) -> str:
+    """The Dag's own checks run in the task, after the API server has saved the answer."""
+    command = "handoff pending" if ref is None else f"handoff show {shlex.quote(str(ref))}"
+    return f"The task has yet to validate this answer, and may ask again. To see the result, run: {command}"
 
 
 def _fetch_only_option(client: HandoffClient, ref: RequestRef) -> str:
@@ -512,7 +518,10 @@ def _build_decision_command(name: str, approved: bool, verb: str, example: str) 
                 result = client.run(calls.decide_by_key(run_id, approval_key, approved, **answer_options))
                 target = f"{approval_key} in run {run_id}"
         outcome = "Approved" if approved else "Rejected"
-        print_result(result, as_json, f"{outcome} {target}")
+        sentence = f"{outcome} {target}"
+        if approved and (raw_values or any(row_options.values())):
+            sentence += f"\n{_describe_validation(ref if approval_key is None else None)}"
+        print_result(result, as_json, sentence)
 
     if approved:
         return _add_row_options(send_decision)

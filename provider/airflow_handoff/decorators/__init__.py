@@ -15,7 +15,8 @@ if TYPE_CHECKING:
     from airflow_handoff.decorators import human, runtime
     from airflow_handoff.hitl.rounds import Review, ReviewComment
     from airflow_handoff.operators.computed import Question
-    from airflow_handoff.operators.conversation import AskedAnswer, NotAsking, QuestionsChanged, ask, once
+    from airflow_handoff.operators.conversation import AskedAnswer, ask, once
+    from airflow_handoff.operators.replaying import NotAsking, QuestionsChanged
 
     class _Decorators(TaskDecoratorCollection):
         approval = human.approval
@@ -53,6 +54,10 @@ def __getattr__(name: str) -> Any:
         from airflow.sdk import task
 
         return task
+    if name in ("NotAsking", "QuestionsChanged"):
+        from airflow_handoff.operators import replaying
+
+        return getattr(replaying, name)
     if name in __all__:
         from airflow_handoff.operators import conversation
 

@@ -87,7 +87,8 @@ class ApprovalPolicy(_StableRepr):
         users``, its import path, a mapping ``{"group:finance": [...]}``, or ``"variable:NAME"`` to read such
         a mapping from a Variable.
     :param approve_if: A template, a value or a callable that takes the context. If true, the task is approved
-        without creating a request. For ``@task.approval``, a callable can also take ``(context, result)``.
+        without creating a request. For ``@task.approval``, a callable can also take ``(result)`` or
+        ``(context, result)``.
     :param remind_after: The delay before the first reminder.
     :param remind_every: The interval between further reminders.
     :param escalation: The escalation steps.

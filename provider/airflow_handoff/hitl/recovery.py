@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.past_events import PastEvent, is_same_answer
 from airflow_handoff.hitl.question import REJECT, Answer
-from airflow_handoff.hitl.replay import QuestionRecord, hash_name
+from airflow_handoff.hitl.replay import QuestionRecord, hash_name, is_named
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.timeouts import find_timeout_action, opened_overdue
 
@@ -46,7 +46,7 @@ class Call:
         return cls(
             name=hash_name(record["name"]),
             position=len(answered) + 1,
-            is_named=record["name"] != record.get("subject", record["name"]),
+            is_named=is_named(record),
             earlier_answers=[
                 Answer.model_validate(earlier["answer"]) for earlier in answered if earlier["answer"]
             ],

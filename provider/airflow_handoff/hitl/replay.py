@@ -6,6 +6,7 @@ The SDKs implement the same comparison. ``sdks/questions.yaml`` has the examples
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any, TypedDict
 
@@ -29,11 +30,17 @@ class QuestionRecord(TypedDict, total=False):
     digest: str
     #: The digest of the form's initial values, if it has fields.
     values_digest: str
+    #: The digest of those that the call passes itself. Only a call without a name has it, since 0.13.
+    passed_digest: str
     #: The digests of the names of the ``once`` calls around it, outermost first, if there are any.
     once_names: list[str]
     #: Present only if a replay has given the answer to a call that did not match exactly.
     is_change_reported: bool
-    #: The earlier calls that had the same name, subject and body in the run that asked this question.
+    #: Whether it replaces a question that changed after its answer.
+    is_asked_again: bool
+    #: Whether the function has stopped asking it, which only a question with one option allows.
+    is_dropped: bool
+    #: The earlier calls that had the same name and content in the run that asked this question.
     twins: list[int]
     #: Whether one of them also had the same options and form values.
     is_repeated: bool
@@ -51,6 +58,8 @@ class Progress(TypedDict):
     known: list[dict[str, Any]]
     #: The results of ``once``, by name.
     done: dict[str, Any]
+    #: The paths of the decimals, dates, times and durations in each of them that has any.
+    done_types: dict[str, Any]
 
 
 def serialize_progress(progress: Progress) -> dict[str, Any]:
@@ -60,7 +69,12 @@ def serialize_progress(progress: Progress) -> dict[str, Any]:
     objects and rewrite numbers. A question that shows such a value would otherwise change.
     """
     answers = [record["answer"] for record in progress["answered"]]
-    exact_copy = {"version": formats.CONVERSATION.version, "answers": answers, "done": progress["done"]}
+    exact_copy = {
+        "version": formats.CONVERSATION.version,
+        "answers": answers,
+        "done": progress["done"],
+        "done_types": progress["done_types"],
+    }
     return {
         "answered": progress["answered"],
         "asked": progress["asked"],
@@ -79,11 +93,13 @@ def parse_progress(kwargs: Mapping[str, Any]) -> Progress:
         asked=kwargs.get("asked", {}),
         known=list(kwargs.get("known", ())),
         done=dict(kwargs.get("done", {})),
+        done_types={},
     )
     if _EXACT_COPY_KEY in kwargs:
         exact_copy = json.loads(kwargs[_EXACT_COPY_KEY])
         formats.CONVERSATION.check_version(exact_copy)
         progress["done"] = exact_copy["done"]
+        progress["done_types"] = exact_copy.get("done_types", {})
         for record, answer in zip(progress["answered"], exact_copy["answers"], strict=True):
             record["answer"] = answer
     progress["answered"] = insert_passed_questions(progress["answered"], kwargs.get(PASSED_KEY))
@@ -122,7 +138,7 @@ def build_record(
 
 
 def describe_identity_change(recorded: QuestionRecord, current: QuestionRecord) -> str | None:
-    """Describe a change of the name, the options or the form's fields, which is never accepted."""
+    """Describe a change of the name, the options or the form's fields, to which no answer ever applies."""
     for key in ("name", "options", "fields"):
         if recorded[key] != current[key]:
             return f"its {key} changed from {recorded[key]!r} to {current[key]!r}."
@@ -130,14 +146,22 @@ def describe_identity_change(recorded: QuestionRecord, current: QuestionRecord) 
 
 
 def describe_content_change(recorded: QuestionRecord, current: QuestionRecord) -> str | None:
-    """Describe a change of the subject, the body or the ``once`` around it, as far as they are recorded."""
+    """Describe a change of the text, the passed values or the ``once`` around it, as far as recorded."""
     if not _is_in_same_once(recorded, current):
         return f"{recorded['name']!r} was asked inside a once() with another name."
     if recorded.get("digest") in (None, current["digest"]):
-        return None
+        if _has_same_passed_values(recorded, current):
+            return None
+        return f"the form of {current['subject']!r} has other initial values than those that were shown."
     if recorded["subject"] != current["subject"]:
         return f"its subject changed from {recorded['subject']!r} to {current['subject']!r}."
     return f"the body of {current['subject']!r} is not the one that was shown."
+
+
+def _has_same_passed_values(recorded: QuestionRecord, current: QuestionRecord) -> bool:
+    if "passed_digest" not in recorded or "passed_digest" not in current:
+        return True
+    return recorded["passed_digest"] == current["passed_digest"]
 
 
 def _is_in_same_once(recorded: QuestionRecord, current: QuestionRecord) -> bool:
@@ -159,24 +183,102 @@ def hash_name(name: str) -> str:
     return hash_value(name)[:32]
 
 
-def shows_same_text(recorded: QuestionRecord, current: QuestionRecord) -> bool:
-    """Return whether two questions have the same name, subject and body, inside the same ``once``."""
-    if not _is_in_same_once(recorded, current):
+def shows_same_content(recorded: QuestionRecord, current: QuestionRecord) -> bool:
+    """Return whether two questions have the same name, text and passed values, inside the same ``once``."""
+    if not _is_in_same_once(recorded, current) or not _has_same_passed_values(recorded, current):
         return False
     return (recorded["name"], recorded.get("digest")) == (current["name"], current.get("digest"))
 
 
-def find_moved_question(
-    records: Sequence[QuestionRecord], position: int, current: QuestionRecord, *, allows_changes: bool
-) -> int | None:
-    """Return the number of the answered question that a changed one has become, starting at 1.
+def has_one_option(record: QuestionRecord) -> bool:
+    """Return whether an answer can only acknowledge the question, and so decides nothing."""
+    return len(set(record["options"])) == 1
 
-    :param allows_changes: Whether ``strict`` is false. A loop that repeats one question with live data then
-        shows the latest text at every position, and nothing has moved.
+
+def is_answered_by_user(record: QuestionRecord) -> bool:
+    """Return whether a user has ended the question, as opposed to a timeout."""
+    return bool(record["answer"] and record["answer"].get("respondent"))
+
+
+def find_refused_change(
+    records: Sequence[QuestionRecord], position: int, current: QuestionRecord, *, is_strict: bool
+) -> str | None:
+    """Describe the change because of which the answer at a position must not apply to a call."""
+    recorded = records[position - 1]
+    content_change = describe_content_change(recorded, current)
+    if content_change or _has_swapped_values(records, recorded, current):
+        for other_position, other in enumerate(records, start=1):
+            # A loop that repeats one question with live data shows the latest text at every position.
+            is_repeated = not is_strict and _are_twins(records, position, other_position)
+            if _is_equal(other, current) and not is_repeated:
+                return (
+                    f"it now equals question {other_position}, {current['subject']!r}, which would get the "
+                    "wrong answer. If they differ only in a count or a time, give each its own name."
+                )
+    return describe_identity_change(recorded, current) or (content_change if is_strict else None)
+
+
+def _has_swapped_values(
+    records: Sequence[QuestionRecord], recorded: QuestionRecord, current: QuestionRecord
+) -> bool:
+    """Before 0.13, a record has only the digest of all initial values, and some of those may change."""
+    if "passed_digest" in recorded or "passed_digest" not in current or has_same_values(recorded, current):
+        return False
+    return any(_is_equal(other, current) for other in records)
+
+
+def _is_equal(recorded: QuestionRecord, current: QuestionRecord) -> bool:
+    lacks_passed_values = "passed_digest" in current and "passed_digest" not in recorded
+    if lacks_passed_values and not has_same_values(recorded, current):
+        return False
+    return shows_same_content(recorded, current)
+
+
+def _are_twins(records: Sequence[QuestionRecord], first_position: int, second_position: int) -> bool:
+    earlier_position, later_position = sorted((first_position, second_position))
+    return earlier_position in records[later_position - 1].get("twins", ())
+
+
+def find_position(
+    records: Sequence[QuestionRecord], unread: Iterable[int], current: QuestionRecord, *, is_strict: bool
+) -> int | None:
+    """Return the position of the question that a call repeats, or ``None`` if the call is new.
+
+    The *unread* positions before it have one option, and are no longer asked.
     """
-    for other_position, record in enumerate(records, start=1):
-        earlier_position, later_position = sorted((position, other_position))
-        are_twins = earlier_position in records[later_position - 1].get("twins", ())
-        if shows_same_text(record, current) and not (allows_changes and are_twins):
-            return other_position
-    return None
+    same_name = []
+    reworded = []
+    blocking = []
+    for position in unread:
+        recorded = records[position - 1]
+        if recorded["name"] == current["name"]:
+            if find_refused_change(records, position, current, is_strict=is_strict) is None:
+                return position
+            same_name.append(position)
+        elif position == len(records) and may_be_same_question(recorded, current):
+            reworded.append(position)
+        if not has_one_option(recorded):
+            blocking.append(position)
+            break
+    return next(iter(same_name + reworded + blocking), None)
+
+
+def may_be_same_question(recorded: QuestionRecord, current: QuestionRecord) -> bool:
+    """Return whether a call can be a new version of a question, as opposed to another question."""
+    if recorded["name"] == current["name"]:
+        return True
+    if is_named(recorded) or is_named(current):
+        return False
+    # Steps such as "Fix the file" and "Upload the rates" all have the same option.
+    if has_one_option(recorded) and _drop_digits(recorded["name"]) != _drop_digits(current["name"]):
+        return False
+    return (recorded["options"], recorded["fields"]) == (current["options"], current["fields"])
+
+
+def _drop_digits(name: object) -> str:
+    return re.sub("[0-9]", "", str(name))
+
+
+def is_named(record: QuestionRecord) -> bool:
+    """Return whether the name of a question differs from its subject, which may then change."""
+    return record["name"] != record.get("subject", record["name"])

@@ -380,6 +380,7 @@ class RequestState(_FrozenModel):
     :param result: That result, for display. Requests from before 0.3 have only their body.
     :param masked_form: The initial or revised form values in which the task has masked a secret, as JSON.
     :param result_round: The round in which that result was stored. Before 0.3, no revision replaced it.
+    :param asked_again: Why this question replaces one that has been answered. The digest does not cover it.
     :param ti_id: The task instance ID, which changes with each attempt.
     :param row_people: The assignees in Airflow's HITL row, which Airflow's endpoint uses for authorization.
         They differ from the question's assignees if Airflow kept the row of an earlier question.
@@ -429,6 +430,7 @@ class RequestState(_FrozenModel):
     result: ShownResult | None = None
     masked_form: str | None = None
     result_round: int = 1
+    asked_again: str | None = None
     try_number: int = 1
     ti_id: Annotated[str, BeforeValidator(str)] | None = None
     row_people: tuple[Respondent, ...] = ()

@@ -18,6 +18,7 @@ from airflow_handoff._request.runner import RequestRunner, build_revised_questio
 from airflow_handoff._results import form_secrets, hints, modelform, unions
 from airflow_handoff._results.form_models import FilledForm
 from airflow_handoff._results.held import HeldResult, ResultChanged, StoredProposal
+from airflow_handoff._results.prefilled import FormModel, list_prefilled_fields
 from airflow_handoff._schema import keys
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import PATCH_FIELDS, digest
@@ -40,6 +41,8 @@ if TYPE_CHECKING:
     from airflow_handoff.operators.hitl import ApprovalOperator, HITLOperator
 
 _UNSET: Any = object()
+#: The resume argument with the fields that an instance of the form's model has prefilled.
+_PREFILLED_KEY = "prefilled"
 _NOT_REVISED_NOTICE = (
     "Asked again: the revision did not replace the result, so it is computed and shown anew."
 )
@@ -67,7 +70,14 @@ class FunctionRequest:
         value = call_decorated_function(self.task, self.runner.context)
         question_fields = self._convert_to_question(value).said()
         question = Question(**enforcement.drop_enforced_arguments(self.task, question_fields))
-        return self._build_question_state(question, is_new_request)
+        state = self._build_question_state(question, is_new_request)
+        if self.form_model is not None and (prefilled := list_prefilled_fields(question.form)):
+            self.runner.extra_kwargs[_PREFILLED_KEY] = prefilled
+            self._describe_model(self.form_model).check_initial_values(state.question.form)
+        return state
+
+    def _describe_model(self, model_class: type[BaseModel]) -> FormModel:
+        return FormModel(partial(FilledForm, model_class), self.runner.extra_kwargs.get(_PREFILLED_KEY, ()))
 
     def _build_question_state(self, question: Question, is_new_request: bool) -> RequestState:
         """Merge the function's question with the decorator's arguments."""
@@ -120,11 +130,12 @@ class FunctionRequest:
                 "with initial values."
             )
 
-    def find_form_errors(self, answer: Answer) -> Sequence[str]:
+    def find_form_errors(self, answer: Answer, state: RequestState | None = None) -> Sequence[str]:
         """Return the reasons why the task's model does not accept the answer, if it has a model."""
         if self.form_model is None:
             return ()
-        return arguments.collect_errors(FilledForm, self.form_model, answer.params_input)
+        fill = self._describe_model(self.form_model).fill_with_answer
+        return arguments.collect_errors(fill, state.question.form if state else {}, answer.params_input)
 
     def find_missing_secrets(self, answer: Answer) -> Sequence[str]:
         """Return the errors for the secrets of the task's model that a valid answer has not entered."""

@@ -70,9 +70,7 @@ def woken(event, kept):
 @task(DAG)
 def ask():
     """Request human input."""
-    answer = ask_human(
-        "Publish?", ["yes", "no"], body="The **report** is ready.", params={"reason": "none"}, strict=True
-    )
+    answer = ask_human("Publish?", ["yes", "no"], body="The **report** is ready.", params={"reason": "none"})
     log.info("chosen: %s", answer.choice)
     return [answer.choice, answer.params_input, answer.responded_by["name"]]
 
@@ -80,8 +78,8 @@ def ask():
 @task(DAG)
 def interview():
     """Ask twice: the second question depends on the first answer."""
-    first = ask_human("Which colour?", ["red", "blue"], strict=True)
-    second = ask_human(f"Really {first.choice}?", ["yes", "no"], strict=True)
+    first = ask_human("Which colour?", ["red", "blue"])
+    second = ask_human(f"Really {first.choice}?", ["yes", "no"])
     return [first.choice, second.choice]
 
 
@@ -95,7 +93,7 @@ def defer_then_ask():
 @defer_then_ask.resume("ready")
 def ready(event, kept):
     """Request input from a resume function, which then receives the answer."""
-    answer = ask_human("Now?", ["yes", "no"], strict=True)
+    answer = ask_human("Now?", ["yes", "no"])
     return [kept, isinstance(event, datetime), answer.choice]
 
 

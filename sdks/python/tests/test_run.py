@@ -246,7 +246,7 @@ class Suspending(unittest.TestCase):
         suspended = run_program(startup("asks_in_vain")).last
         kept = {**suspended["next_kwargs"], "event": ANSWER}
         run = run_program(startup("asks", next_method=suspended["next_method"], next_kwargs=kept))
-        self.assertEqual(run.last["state"], "failed")
+        self.assertEqual([row["subject"] for row in run.of("CreateHITLDetailPayload")], ["Publish?"])
 
 
 class Requests(unittest.TestCase):

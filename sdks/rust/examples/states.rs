@@ -75,7 +75,7 @@ fn woken(_: &Context, woken: Woken) -> TaskResult<(Vec<i64>, bool)> {
 /// Request human input.
 fn ask(ctx: &Context) -> TaskResult<(String, Value, String)> {
     let question = Question::new("Publish?").options(["yes", "no"]).body("The **report** is ready.");
-    let answer = ctx.ask_human(question.field("reason", &"none").strict(true))?;
+    let answer = ctx.ask_human(question.field("reason", &"none"))?;
     tracing::info!("chosen: {}", answer.choice());
     let (_, name) = answer.responded_by.clone().unwrap_or_default();
     Ok((answer.choice().to_owned(), answer.params_input, name))
@@ -83,9 +83,9 @@ fn ask(ctx: &Context) -> TaskResult<(String, Value, String)> {
 
 /// Ask twice: the second question depends on the first answer.
 fn interview(ctx: &Context) -> TaskResult<(String, String)> {
-    let first = ctx.ask_human(Question::new("Which colour?").options(["red", "blue"]).strict(true))?;
+    let first = ctx.ask_human(Question::new("Which colour?").options(["red", "blue"]))?;
     let second = Question::new(format!("Really {}?", first.choice())).options(["yes", "no"]);
-    let second = ctx.ask_human(second.strict(true))?;
+    let second = ctx.ask_human(second)?;
     Ok((first.choice().to_owned(), second.choice().to_owned()))
 }
 
@@ -97,7 +97,7 @@ fn defer_then_ask(ctx: &Context) -> TaskResult<()> {
 
 /// Request input from a resume function, which then receives the answer.
 fn ready(ctx: &Context, woken: Woken) -> TaskResult<(Vec<i64>, bool, String)> {
-    let answer = ctx.ask_human(Question::new("Now?").options(["yes", "no"]).strict(true))?;
+    let answer = ctx.ask_human(Question::new("Now?").options(["yes", "no"]))?;
     Ok((woken.kept, woken.event.as_moment().is_some(), answer.choice().to_owned()))
 }
 

@@ -243,8 +243,8 @@ impl Dag {
     /// Adds an approval task. If the request is rejected, its direct downstream tasks are skipped.
     ///
     /// Prefer [`Dag::approve_value`] or [`Dag::approval_with`]. Unlike them, this task has no policy and
-    /// releases no value, but it also runs under Airflow's coordinator. The answer applies to a reworded
-    /// question, unless that is [strict](Question::strict).
+    /// releases no value, but it also runs under Airflow's coordinator. If the question changes while it is
+    /// pending, it is [asked once more](Question::strict).
     #[track_caller]
     pub fn approval(
         &self,
@@ -253,8 +253,7 @@ impl Dag {
     ) -> DagTask<'_> {
         let task = self.task(id, move |context: &Context| {
             let question = question(context)?.options(["Approve", "Reject"]);
-            // A new build may have reworded the pending question.
-            let answer = context.ask_human(question.allow_rewording())?;
+            let answer = context.ask_human(question.mark_as_only_question())?;
             if answer.choice() != "Approve" {
                 context.follow(&[])?;
             }

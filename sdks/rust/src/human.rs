@@ -8,7 +8,7 @@ use crate::context::Context;
 use crate::error::Error;
 use crate::messages::{AwaitInputTask, CreateHITLDetailPayload, HITLUser};
 use crate::outcome::{HumanTimeout, Park, Parked, TaskError, TaskResult};
-use crate::replay::{Comparison, ASK_METHOD};
+use crate::replay::{Call, Comparison, ASK_METHOD};
 use crate::time;
 use crate::value::Value;
 
@@ -89,17 +89,19 @@ impl Question {
         self
     }
 
-    /// Sets what happens if the body or the options differ when the function runs again.
+    /// Sets whether an answer applies only to the body, options and initial values that were shown, which is
+    /// the default.
     ///
-    /// `true` fails the task, and `false` applies the answer. By default, the answer applies and the change is
-    /// logged. A question that has moved to the position of another always fails the task.
+    /// If those of the question just answered differ when the function runs again, it is asked once more. A
+    /// second change, or a change of an earlier question, fails the task. Pass `false` for a question with a
+    /// timestamp or a live count.
     pub fn strict(mut self, strict: bool) -> Question {
-        self.comparison.strict = Some(strict);
+        self.comparison.allows_changes = !strict;
         self
     }
 
-    pub(crate) fn allow_rewording(mut self) -> Question {
-        self.comparison.allows_rewording = true;
+    pub(crate) fn mark_as_only_question(mut self) -> Question {
+        self.comparison.is_only_question = true;
         self
     }
 
@@ -220,7 +222,7 @@ impl Context {
     /// ```
     /// # use airflow_handoff_sdk::{Context, Question, TaskResult};
     /// fn choose(ctx: &Context) -> TaskResult<String> {
-    ///     let answer = ctx.ask_human(Question::new("Which region?").options(["eu", "us"]).strict(true))?;
+    ///     let answer = ctx.ask_human(Question::new("Which region?").options(["eu", "us"]))?;
     ///     Ok(answer.choice().to_owned())
     /// }
     /// ```
@@ -231,8 +233,13 @@ impl Context {
     /// task without retries unless the retry policy decides otherwise. Empty or duplicate options and invalid
     /// defaults are reported before the request is created.
     pub fn ask_human(&self, question: Question) -> TaskResult<Answer> {
+        let mut question = question;
+        if let Some(problem) = question.problem {
+            return Err(problem.into());
+        }
+        let mut call = Call::new(&question.detail, question.comparison);
         let mut replay = self.replay();
-        if let Some(event) = replay.next(&question.detail, question.comparison)? {
+        if let Some(event) = replay.next(&mut question.detail, &mut call)? {
             if let Some(error) = event.get("error").and_then(Value::as_str) {
                 let timeout = HumanTimeout { subject: question.detail.subject, reason: error.to_owned() };
                 return Err(timeout.into());
@@ -243,11 +250,8 @@ impl Context {
             tracing::info!(subject, options = ?answer.chosen_options, user, "Received an answer.");
             return Ok(answer);
         }
-        if let Some(problem) = question.problem {
-            return Err(problem.into());
-        }
         question.check_options()?;
-        let next_kwargs = replay.next_kwargs(&question.detail, question.comparison, self.resumed());
+        let next_kwargs = replay.next_kwargs(call, self.resumed())?;
         self.client().request(&CreateHITLDetailPayload { ti_id: self.ti_id().into(), ..question.detail })?;
         let suspension = Parked(Box::new(Park::Await(AwaitInputTask {
             next_method: ASK_METHOD.into(),

@@ -1,5 +1,6 @@
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::messages::CreateHITLDetailPayload;
@@ -15,22 +16,132 @@ const RESUME: &str = "handoff_sdk_resume";
 const ORDER_REMEDY: &str = "If concurrent calls can change their order, ask before you start them.";
 const REMEDY: &str =
     "Read data that can change only once, and keep it in the task state store (ctx.state()).";
+const CLEAR_WARNING: &str =
+    "Clearing the task asks every question again, and repeats the steps between them.";
+const ANSWER_NOTICE: &str =
+    "**Asked again. The question changed after the last answer, so that answer does not apply.**";
+const TIMEOUT_NOTICE: &str = "**Asked again. The question changed before it timed out.**";
 
 /// Which changes of a question are accepted.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Comparison {
-    pub(crate) strict: Option<bool>,
-    /// Treats a changed subject like a changed body.
-    pub(crate) allows_rewording: bool,
+    pub(crate) allows_changes: bool,
+    /// Makes the subject content, instead of the question's name.
+    pub(crate) is_only_question: bool,
 }
 
-/// The answers that this try has received, and how many of them have been replayed.
+/// The record of what a question shows. Earlier releases recorded only a part of it, or nothing.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Content {
+    digest: String,
+    options: Vec<String>,
+    fields: Vec<String>,
+    /// The digest of the form's initial values.
+    values: String,
+    strict: bool,
+    asked_again: bool,
+    /// The earlier questions that showed the same when this one was asked, numbered from 1.
+    twins: Vec<usize>,
+}
+
+/// A question as the running function asks it.
+#[derive(Debug)]
+pub(crate) struct Call {
+    subject: String,
+    content: Content,
+    is_only_question: bool,
+}
+
+impl Call {
+    pub(crate) fn new(question: &CreateHITLDetailPayload, comparison: Comparison) -> Call {
+        let fields = question.params.iter().flatten();
+        let values = fields.clone().map(|(name, field)| {
+            (Value::from(name.as_str()), sort_keys(field.get("value").cloned().unwrap_or_default()))
+        });
+        let content = Content {
+            digest: compute_digest(question),
+            options: question.options.clone(),
+            fields: fields.map(|(name, _)| name.clone()).collect(),
+            values: format!("{:x}", Sha256::digest(Value::Map(values.collect()).to_string())),
+            strict: !comparison.allows_changes,
+            ..Default::default()
+        };
+        Call { subject: question.subject.clone(), content, is_only_question: comparison.is_only_question }
+    }
+}
+
+/// An answer that this try has received.
+#[derive(Debug)]
+struct Record {
+    subject: String,
+    content: Content,
+    event: Value,
+    /// Whether its question has one option, and is no longer asked.
+    is_dropped: bool,
+}
+
+impl Record {
+    fn parse(stored: &Value) -> Record {
+        let part = |key: &str| stored.get(key).cloned().unwrap_or_default();
+        Record {
+            subject: part("subject").as_str().unwrap_or_default().to_owned(),
+            content: part("content").into_type().unwrap_or_default(),
+            event: part("event"),
+            is_dropped: part("dropped") == Value::Bool(true),
+        }
+    }
+
+    fn to_value(&self) -> TaskResult<Value> {
+        Ok([
+            ("subject", self.subject.as_str().into()),
+            ("content", Value::from_json(&self.content)?),
+            ("event", self.event.clone()),
+            ("dropped", Value::Bool(self.is_dropped)),
+        ]
+        .into())
+    }
+
+    fn has_one_option(&self) -> bool {
+        self.content.options.len() == 1
+    }
+
+    fn is_from_user(&self) -> bool {
+        let has_error = self.event.get("error").is_some_and(|error| !error.is_nil());
+        !has_error && self.event.get("timedout") != Some(&Value::Bool(true))
+    }
+
+    fn list_chosen_options(&self) -> Vec<&str> {
+        let options = self.event.get("chosen_options");
+        options.and_then(Value::as_array).unwrap_or_default().iter().filter_map(Value::as_str).collect()
+    }
+
+    /// Returns `None` if a question is as recorded, as far as it is recorded.
+    fn describe_change(&self, call: &Call) -> Option<String> {
+        let (before, now) = (&self.content, &call.content);
+        if self.subject != call.subject {
+            Some(format!("its subject is now {:?}", call.subject))
+        } else if before.digest.is_empty() {
+            None
+        } else if before.options != now.options {
+            Some("its options differ".into())
+        } else if before.digest != now.digest {
+            Some("its body differs".into())
+        } else if !before.values.is_empty() && before.values != now.values {
+            Some("the initial values of its form differ".into())
+        } else {
+            None
+        }
+    }
+}
+
+/// The answers that this try has received, and how many of them have been replayed or passed over.
 #[derive(Debug, Default)]
 pub(crate) struct Replay {
-    answers: Vec<Value>,
+    answers: Vec<Record>,
     used: usize,
-    /// The digest that each replayed question has had in this process.
-    shown_digests: Vec<String>,
+    /// What each replayed question has shown in this process, by index.
+    shown: BTreeMap<usize, Content>,
     /// Set if a changed question must fail the task, even if the function continues.
     failure: Option<String>,
     /// Set once a question is open, because a second one would replace it.
@@ -46,7 +157,7 @@ impl Replay {
         let part = |key: &str| kwargs.get(key).cloned().unwrap_or_default();
         answers
             .push([("subject", part(SUBJECT)), ("content", part(CONTENT)), ("event", part("event"))].into());
-        Replay { answers, ..Default::default() }
+        Replay { answers: answers.iter().map(Record::parse).collect(), ..Default::default() }
     }
 
     /// Fails a function that has returned although a question has failed, is open or was not repeated.
@@ -63,30 +174,26 @@ impl Replay {
 
     /// Reports the answers that the function has not asked for again. A strict one may fail the task.
     pub(crate) fn check_unread_answers(&self, may_fail: bool) -> TaskResult<()> {
-        match self.report_unread_answers(may_fail) {
-            Some(reason) => Err(TaskError::fail_without_retry(reason)),
-            None => Ok(()),
-        }
-    }
-
-    /// Logs the unread answers, and returns why the task must fail, if it must.
-    fn report_unread_answers(&self, may_fail: bool) -> Option<String> {
-        for (index, answer) in self.answers.iter().enumerate().skip(self.used) {
+        for (index, answer) in self.list_unread().filter(|(_, answer)| !answer.has_one_option()) {
             let text = format!(
                 "Question {} ({:?}) is no longer asked, so its answer [{}] was not read. {REMEDY} {ORDER_REMEDY}",
                 index + 1,
-                get_subject(answer),
-                list_chosen_options(answer).join(", ")
+                answer.subject,
+                answer.list_chosen_options().join(", ")
             );
-            if may_fail && is_strict(answer) {
-                return Some(text);
+            if may_fail && answer.content.strict {
+                return Err(TaskError::fail_without_retry(text));
             }
             tracing::warn!("{text}");
         }
-        None
+        Ok(())
     }
 
-    /// Fails if a question has moved, or if a strict one has changed.
+    fn list_unread(&self) -> impl Iterator<Item = (usize, &Record)> {
+        self.answers.iter().enumerate().skip(self.used).filter(|(_, answer)| !answer.is_dropped)
+    }
+
+    /// Fails if a question has changed and could not be asked again.
     fn check_failure(&self) -> TaskResult<()> {
         match &self.failure {
             Some(reason) => Err(TaskError::fail_without_retry(reason)),
@@ -94,102 +201,128 @@ impl Replay {
         }
     }
 
-    /// Returns the event of the next answer, or `None` if the question is new.
+    /// Returns the event of the next answer, or `None` if the question must be asked.
+    ///
+    /// If the question just answered has changed, this discards that answer, and prepares `question` and
+    /// `call` to be asked again.
     pub(crate) fn next(
         &mut self,
-        question: &CreateHITLDetailPayload,
-        comparison: Comparison,
+        question: &mut CreateHITLDetailPayload,
+        call: &mut Call,
     ) -> TaskResult<Option<Value>> {
         self.check_failure()?;
         if let Some(suspension) = &self.suspension {
             return Err(TaskError::Park(suspension.clone()));
         }
-        let index = self.used;
-        let Some(answer) = self.answers.get(index) else { return Ok(None) };
-        let earlier_subject = get_subject(answer);
-        if earlier_subject != question.subject && !comparison.allows_rewording {
-            // A retry would not know the strict answer.
-            if self.answers[index..].iter().any(is_strict) {
-                self.failure = self.report_unread_answers(true);
-                self.check_failure()?;
-            }
-            return Err(TaskError::message(format!(
-                "question {} changed from {earlier_subject:?} to {:?}: a task must ask the same questions in \
-                 the same order each time it runs. {ORDER_REMEDY} {REMEDY}",
-                index + 1,
-                question.subject
-            )));
+        let index = self.find_answer(call);
+        for answer in &mut self.answers[self.used..index] {
+            answer.is_dropped = true;
         }
-        let event = answer.get("event").cloned().unwrap_or_default();
+        self.used = index;
+        if index == self.answers.len() {
+            return Ok(None);
+        }
+        if let Some(change) = self.find_refused_change(index, call) {
+            self.discard_answer(question, call, &change)?;
+            return Ok(None);
+        }
         self.used += 1;
-        self.shown_digests.push(compute_digest(question));
-        self.check_content(index, question, comparison.strict)?;
-        Ok(Some(event))
+        self.shown.insert(index, call.content.clone());
+        Ok(Some(self.answers[index].event.clone()))
     }
 
-    fn check_content(
-        &mut self,
-        index: usize,
-        question: &CreateHITLDetailPayload,
-        strict: Option<bool>,
-    ) -> TaskResult<()> {
-        let answer = &self.answers[index];
-        let content = describe_content(question);
-        let has_same_digest = |other: &Value| get_content_field(other, "digest") == content.get("digest");
-        if get_content_field(answer, "digest").is_none() || has_same_digest(answer) {
-            return Ok(());
-        }
-        let heading =
-            format!("Question {} ({:?}) changed after it was asked", index + 1, get_subject(answer));
-        let has_moved_from = |other_index: &usize| {
-            let is_repeated = strict == Some(false) && self.are_twins(index, *other_index);
-            has_same_digest(&self.answers[*other_index]) && !is_repeated
-        };
-        if let Some(other_index) = (0..self.answers.len()).find(has_moved_from) {
-            self.failure = Some(format!(
-                "{heading}: it now equals question {}, which would get the wrong answer. {REMEDY}",
-                other_index + 1
-            ));
-            return self.check_failure();
-        }
-        let change = describe_change(answer, &question.subject, &content);
-        if strict == Some(true) {
-            self.failure = Some(format!("{heading}: {change}. {REMEDY}"));
-            return self.check_failure();
-        }
-        if strict.is_none() && answer.get("reported").is_none() {
-            tracing::warn!(
-                "{heading}: {change}. Its answer still applies. {REMEDY} Set strict(true) to fail instead, or \
-                 strict(false) if the change is harmless."
-            );
-            if let Value::Map(entries) = &mut self.answers[index] {
-                entries.push(("reported".into(), Value::Bool(true)));
+    /// Returns the index of a call's answer. Those before it have one option, and are no longer asked.
+    fn find_answer(&self, call: &Call) -> usize {
+        let (mut same_subject, mut reworded) = (None, None);
+        let mut fallback = self.answers.len();
+        for (index, answer) in self.list_unread() {
+            if answer.subject == call.subject {
+                if self.find_refused_change(index, call).is_none() {
+                    return index;
+                }
+                same_subject.get_or_insert(index);
+            } else if self.may_be_changed_latest(index, call) {
+                reworded = Some(index);
+            }
+            if !answer.has_one_option() {
+                fallback = index;
+                break;
             }
         }
+        same_subject.or(reworded).unwrap_or(fallback)
+    }
+
+    /// Returns whether a call can be a new version of the question just answered, which has this index.
+    fn may_be_changed_latest(&self, index: usize, call: &Call) -> bool {
+        let answer = &self.answers[index];
+        let (before, now) = (&answer.content, &call.content);
+        let drop_digits = |subject: &str| subject.replace(|char: char| char.is_ascii_digit(), "");
+        // Steps such as "Fix the file" and "Upload the rates" all have the same option.
+        if answer.has_one_option() && drop_digits(&answer.subject) != drop_digits(&call.subject) {
+            return false;
+        }
+        let has_same_options = before.digest.is_empty() || before.options == now.options;
+        let has_same_fields = before.values.is_empty() || before.fields == now.fields;
+        let is_similar =
+            answer.subject == call.subject || call.is_only_question || (has_same_options && has_same_fields);
+        is_similar && index + 1 == self.answers.len()
+    }
+
+    /// Describes the change because of which an answer must not apply to a call.
+    fn find_refused_change(&self, index: usize, call: &Call) -> Option<String> {
+        let answer = &self.answers[index];
+        let change = answer.describe_change(call)?;
+        for (other_index, other) in self.answers.iter().enumerate() {
+            let is_equal = !other.content.digest.is_empty() && other.describe_change(call).is_none();
+            if is_equal && (call.content.strict || !self.are_twins(index, other_index)) {
+                let position = other_index + 1;
+                return Some(format!("it now equals question {position}, which would get the wrong answer"));
+            }
+        }
+        let has_other_name = answer.subject != call.subject && !call.is_only_question;
+        (call.content.strict || has_other_name).then_some(change)
+    }
+
+    /// Discards the next answer, or fails if its changed question cannot be asked again.
+    fn discard_answer(
+        &mut self,
+        question: &mut CreateHITLDetailPayload,
+        call: &mut Call,
+        change: &str,
+    ) -> TaskResult<()> {
+        let answer = &self.answers[self.used];
+        let heading = format!(
+            "Question {} ({:?}) changed after it was asked: {change}.",
+            self.used + 1,
+            answer.subject
+        );
+        let remedy = format!("{REMEDY} Set strict(false) if only a count or a time changes. {ORDER_REMEDY}");
+        if !self.may_be_changed_latest(self.used, call) {
+            self.failure = Some(format!("{heading} {remedy} {CLEAR_WARNING}"));
+        } else if answer.content.asked_again {
+            self.failure =
+                Some(format!("{heading} It has already been asked again. {remedy} {CLEAR_WARNING}"));
+        }
+        self.check_failure()?;
+        tracing::warn!("{heading} Asking it again. {remedy}");
+        call.content.asked_again = true;
+        let mut notice = TIMEOUT_NOTICE;
+        if answer.is_from_user() {
+            notice = ANSWER_NOTICE;
+            question.defaults = None; // A timeout must not overrule that user.
+        }
+        question.body = Some(match &question.body {
+            Some(body) => format!("{notice}\n\n{body}"),
+            None => notice.to_owned(),
+        });
+        self.answers.pop();
         Ok(())
     }
 
     /// Returns whether two questions showed the same when the later one was asked, as in a loop.
     fn are_twins(&self, first_index: usize, second_index: usize) -> bool {
         let later_answer = &self.answers[first_index.max(second_index)];
-        let twins = get_content_field(later_answer, "twins").and_then(Value::as_array).unwrap_or_default();
-        twins.contains(&to_position(first_index.min(second_index)))
-    }
-
-    /// Returns the record of what a new question shows, with the replayed questions that show the same.
-    fn describe_new_content(&self, question: &CreateHITLDetailPayload, comparison: Comparison) -> Value {
-        let digest = compute_digest(question);
-        let shown = self.shown_digests.iter().enumerate();
-        let twins: Vec<Value> =
-            shown.filter(|(_, other)| **other == digest).map(|(index, _)| to_position(index)).collect();
-        let mut content = describe_content(question);
-        if let (Value::Map(entries), false) = (&mut content, twins.is_empty()) {
-            entries.push(("twins".into(), Value::Array(twins)));
-        }
-        if let (Value::Map(entries), Some(true)) = (&mut content, comparison.strict) {
-            entries.push(("strict".into(), Value::Bool(true)));
-        }
-        content
+        later_answer.content.twins.contains(&(first_index.min(second_index) + 1))
     }
 
     /// Returns the `next_kwargs` for a new question.
@@ -197,32 +330,39 @@ impl Replay {
     /// `resumed` is the name and arguments of the resume function that is asking, if any.
     pub(crate) fn next_kwargs(
         &self,
-        question: &CreateHITLDetailPayload,
-        comparison: Comparison,
+        call: Call,
         resumed: Option<(&str, &Value)>,
-    ) -> BTreeMap<String, Value> {
-        let answers = Value::Array(self.answers.clone());
+    ) -> TaskResult<BTreeMap<String, Value>> {
+        let mut content = call.content;
+        for (index, shown) in &self.shown {
+            if shown.digest == content.digest && shown.values == content.values {
+                content.twins.push(index + 1);
+            }
+        }
+        let answers = self.answers.iter().map(Record::to_value).collect::<TaskResult<_>>()?;
         let mut next_kwargs = BTreeMap::from([
-            (ANSWERS.to_owned(), answers),
-            (SUBJECT.into(), question.subject.as_str().into()),
-            (CONTENT.into(), self.describe_new_content(question, comparison)),
+            (ANSWERS.to_owned(), Value::Array(answers)),
+            (SUBJECT.into(), call.subject.into()),
+            (CONTENT.into(), Value::from_json(&content)?),
         ]);
         if let Some((name, kwargs)) = resumed.filter(|(name, _)| *name != ASK_METHOD) {
             next_kwargs.insert(RESUME.into(), [("name", name.into()), ("kwargs", kwargs.clone())].into());
         }
-        next_kwargs
+        Ok(next_kwargs)
     }
 }
 
-/// Questions are numbered from 1.
-fn to_position(index: usize) -> Value {
-    Value::from(i64::try_from(index + 1).unwrap_or(i64::MAX))
-}
-
-/// Returns the record of what a question shows.
-fn describe_content(question: &CreateHITLDetailPayload) -> Value {
-    let options = question.options.iter().map(|option| Value::from(option.as_str())).collect();
-    [("digest", compute_digest(question).into()), ("options", Value::Array(options))].into()
+/// Sorts the keys of all maps, because the order of a `HashMap` differs between processes.
+fn sort_keys(value: Value) -> Value {
+    match value {
+        Value::Array(items) => Value::Array(items.into_iter().map(sort_keys).collect()),
+        Value::Map(entries) => {
+            let mut sorted: Vec<_> = entries.into_iter().map(|(key, item)| (key, sort_keys(item))).collect();
+            sorted.sort_by_cached_key(|(key, _)| key.to_string());
+            Value::Map(sorted)
+        }
+        other => other,
+    }
 }
 
 /// Returns the same digest as the other SDKs.
@@ -234,34 +374,6 @@ fn compute_digest(question: &CreateHITLDetailPayload) -> String {
         hasher.update(format!("{}:{part}", part.len()));
     }
     format!("v1:{:x}", hasher.finalize())
-}
-
-/// Returns `None` for an answer that an earlier release recorded.
-fn get_content_field<'a>(answer: &'a Value, name: &str) -> Option<&'a Value> {
-    answer.get("content")?.get(name)
-}
-
-fn list_chosen_options(answer: &Value) -> Vec<&str> {
-    let options = answer.get("event").and_then(|event| event.get("chosen_options"));
-    options.and_then(Value::as_array).unwrap_or_default().iter().filter_map(Value::as_str).collect()
-}
-
-fn is_strict(answer: &Value) -> bool {
-    get_content_field(answer, "strict") == Some(&Value::Bool(true))
-}
-
-fn get_subject(answer: &Value) -> &str {
-    answer.get("subject").and_then(Value::as_str).unwrap_or_default()
-}
-
-fn describe_change(answer: &Value, subject: &str, content: &Value) -> &'static str {
-    if get_subject(answer) != subject {
-        "its subject differs"
-    } else if get_content_field(answer, "options") != content.get("options") {
-        "its options differ"
-    } else {
-        "its body differs"
-    }
 }
 
 /// Returns the name and arguments of the function to resume. After an answer, this is the function that

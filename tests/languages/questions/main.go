@@ -27,7 +27,7 @@ func askQuestions(ctx *handoff.Context) (any, error) {
 	}
 	for _, item := range script.Questions {
 		question := handoff.Question{Subject: item.Subject, Body: item.Body, Options: item.Options,
-			Params: map[string]any{"value": item.Value}}
+			Params: map[string]any{"value": item.Value}, Defaults: []string{"Approve"}}
 		if script.Strict != nil {
 			question.Strict = *script.Strict
 			question.AllowChanges = !*script.Strict
@@ -53,7 +53,7 @@ func askQuestions(ctx *handoff.Context) (any, error) {
 }
 
 func runTool(ctx *handoff.Context, name string) error {
-	question := handoff.Question{Subject: "Allow " + name + "?", Options: []string{"Yes", "No"}, Strict: true}
+	question := handoff.Question{Subject: "Allow " + name + "?", Options: []string{"Yes", "No"}}
 	answer, err := ctx.AskHuman(question)
 	if err != nil || answer.Options[0] != "Yes" {
 		return err

@@ -14,7 +14,12 @@ def ask_questions(ctx):
         form = {"value": item["value"]}
         try:
             ask_human(
-                item["subject"], item["options"], body=item["body"], params=form, strict=script["strict"]
+                item["subject"],
+                item["options"],
+                body=item["body"],
+                params=form,
+                defaults=["Approve"],
+                strict=script["strict"],
             )
         except Fail:
             if script["catches"]:
@@ -32,7 +37,7 @@ TOOLS = ("delete", "read")
 
 def run_tool(ctx, name):
     """Push the name of a tool if a user allows it."""
-    if ask_human(f"Allow {name}?", ["Yes", "No"], strict=True).choice == "Yes":
+    if ask_human(f"Allow {name}?", ["Yes", "No"]).choice == "Yes":
         ctx.xcom.push("used", name)
 
 

@@ -26,7 +26,7 @@ fn ask_questions(ctx: &Context) -> TaskResult<()> {
         if let Some(strict) = script.strict {
             question = question.strict(strict);
         }
-        match ctx.ask_human(question.field("value", &item.value)) {
+        match ctx.ask_human(question.field("value", &item.value).defaults(["Approve"])) {
             Err(TaskError::Fail(_)) if script.catches => continue,
             result => result?,
         };
@@ -40,7 +40,7 @@ fn ask_questions(ctx: &Context) -> TaskResult<()> {
 }
 
 fn run_tool(ctx: &Context, name: &str) -> TaskResult<()> {
-    let question = Question::new(format!("Allow {name}?")).options(["Yes", "No"]).strict(true);
+    let question = Question::new(format!("Allow {name}?")).options(["Yes", "No"]);
     if ctx.ask_human(question)?.choice() == "Yes" {
         ctx.push("used", &name)?;
     }

@@ -414,7 +414,10 @@ def test_answer_reads_values_as_json_or_text(server: ScriptedServer) -> None:
     fields = ["n=5", 'quoted="5"', "words=five of them", "flag=true", "empty="]
     sets = [part for field in fields for part in ("--set", field)]
     result = run("answer", "expenses/run-1/review", "Approve", *sets, "--comment", "ok")
-    assert result.output == "Answered expenses/run-1/review: Approve\n"
+    confirmation, advice = result.output.splitlines()
+    assert confirmation == "Answered expenses/run-1/review: Approve"
+    assert "has yet to validate" in advice
+    assert advice.endswith("handoff show expenses/run-1/review")
     assert server.bodies[0]["params_input"] == {
         "n": 5,
         "quoted": "5",

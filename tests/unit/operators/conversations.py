@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from datetime import timedelta
+from types import SimpleNamespace
 
 from airflow.sdk import DAG, task
 from dev.harness import ADA, SUSPENDED, WHEN, build_event
 
-from airflow_handoff._schema.keys import Call, XCom
+from airflow_handoff._schema.keys import Call
 from airflow_handoff.hitl.replay import hash_name, parse_progress
 
 
@@ -23,11 +24,18 @@ def reorder_keys(value):
 def convert_to_first_format(kwargs):
     """Remove from resume kwargs what format version 2 has added."""
     del kwargs["conversation"]
+    drop_passed_digests(kwargs)
     for record in (kwargs["asked"], *kwargs["answered"]):
         del record["subject"], record["digest"]
     for answer in kwargs["known"]:
         del answer["digest"]
     return kwargs
+
+
+def drop_passed_digests(kwargs):
+    """Remove from resume kwargs what 0.13 has added to a question."""
+    for record in (kwargs["asked"], *kwargs["answered"]):
+        record.pop("passed_digest", None)
 
 
 class AskingRun:
@@ -51,11 +59,6 @@ class AskingRun:
         assert self.outcome.state == "success", self.outcome.error
         return self.supervisor.xcom("settle")
 
-    @property
-    def notes(self):
-        messages = self.supervisor.list_messages("SetXCom")
-        return [message.value for message in messages if message.key == XCom.RUN_NOTE]
-
     def answer(self, option="OK", **values):
         assert self.is_waiting, self.outcome.error
         asked = self.outcome.kwargs["asked"]
@@ -78,6 +81,12 @@ class AskingRun:
             }
         )
         self.resume({**self.outcome.kwargs, "event": build_event(option, **values)})
+
+    def change_stored_kwargs(self, change):
+        """Let a function modify the resume kwargs, to imitate an earlier release."""
+        kwargs = self.outcome.kwargs
+        change(kwargs)
+        self.outcome = SimpleNamespace(state=SUSPENDED, error=None, kwargs=kwargs, handoff=kwargs["handoff"])
 
     def resume(self, kwargs):
         self.outcome = self.driver.resume_with(self.task, reorder_keys(kwargs))

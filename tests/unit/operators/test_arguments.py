@@ -148,7 +148,7 @@ def test_invalid_rendered_question_reports_all_errors() -> None:
         build_question(**{**asked, "options": "['a', 'b']"})
     with pytest.raises(InvalidQuestion, match="subject"):
         build_question(**{**asked, "options": ["a"], "subject": None})
-    assert build_question(**{**asked, "options": (1, "b"), "subject": 5}).options == ("1", "b")
+    assert build_question(**{**asked, "options": ("1", "b"), "subject": 5}).subject == "5"
 
 
 @pytest.mark.parametrize(

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from datetime import date, timedelta
+import contextlib
+from datetime import date, datetime, timedelta
 from decimal import Decimal
 
 import pandas
 import pytest
-from dev.harness import build_event
+from dev.harness import SUSPENDED, build_event
 from pydantic import BaseModel, field_validator, model_validator
 from tests.unit.operators.conversations import AskingRun, convert_to_first_format
 
@@ -20,17 +21,16 @@ OPTIONS = ["Approve", "Reject"]
 
 @pytest.mark.parametrize(
     ("of_task", "of_question", "state"),
-    [(True, None, "failed"), (None, True, "failed"), (False, True, "failed"), (True, False, "success")],
+    [(True, None, SUSPENDED), (None, None, SUSPENDED), (False, True, SUSPENDED), (True, False, "success")],
 )
-def test_strict_compares_the_subject_of_a_named_question(driver, of_task, of_question, state):
+def test_strict_compares_the_subject_of_a_named_question(driver, caplog, of_task, of_question, state):
     subjects = ["Pay 42?", "Pay 4200?"]
     run = AskingRun(
         driver, lambda: ask(subjects.pop(0), name="pay", strict=of_question).choice, strict=of_task
     )
     run.answer()
-    assert (run.outcome.state, run.notes) == (state, [])
-    if state == "failed":
-        assert "from 'Pay 42?' to 'Pay 4200?'" in str(run.outcome.error)
+    assert run.outcome.state == state
+    assert ("from 'Pay 42?' to 'Pay 4200?'" in caplog.text) == run.is_waiting
 
 
 @pytest.mark.parametrize("is_upgraded", [False, True])
@@ -93,7 +93,7 @@ def test_a_reopened_question_is_compared_with_what_it_shows(driver):
     run.answer(nights=13)
     assert "42 EUR" in run.supervisor.row.body
     run.answer(nights=2)
-    assert isinstance(run.outcome.error, QuestionsChanged)
+    assert (run.is_waiting, run.supervisor.row.body.splitlines()[-1]) == (True, "4200 EUR")
 
 
 @pytest.mark.compat
@@ -150,7 +150,7 @@ def test_once_explains_how_to_avoid_a_nested_event_loop(driver):
 def test_once_stores_the_missing_values_of_a_frame_as_none(driver):
     frame = pandas.DataFrame({"due": pandas.to_datetime(["2027-01-05", None]), "amount": [None, 4.5]})
     run = AskingRun(driver, lambda: repr(once("load", lambda: frame.to_dict("records"))))
-    assert run.result == repr([{"due": "2027-01-05T00:00:00", "amount": None}, {"due": None, "amount": 4.5}])
+    assert run.result == repr([{"due": datetime(2027, 1, 5), "amount": None}, {"due": None, "amount": 4.5}])
 
 
 def test_once_keeps_numpy_values_and_large_numbers(driver):
@@ -186,29 +186,43 @@ def test_once_warns_about_a_value_that_becomes_text(driver, caplog):
     assert "type Frame" in caplog.text
 
 
-@pytest.mark.parametrize("strict", [None, True])
+@pytest.mark.parametrize("strict", [None, False])
 @pytest.mark.parametrize(
-    ("function", "result", "remedy"),
+    ("function", "remedy"),
     [
-        (lambda: [once("pay", name.lower) for name in "ABC"], ["a", "a", "a"], "its own name"),
-        (lambda: "paid" if ask("Pay?", options=OPTIONS) else "kept", "paid", ".choice"),
-        (lambda: [ask("Pay?", options=OPTIONS) == "Reject"], [False], ".choice"),
-        (lambda: [ask("Pay?", options=OPTIONS, strict=False) != "Reject"], [True], ".choice"),
-        (lambda: ask("Pay?", options="Yes").choice, "s", "Pass a list"),
+        (lambda: [once("pay", name.lower) for name in "ABC"], "its own name"),
+        (lambda: "paid" if ask("Pay?", options=OPTIONS) else "kept", ".choice"),
+        (lambda: [ask("Pay?", options=OPTIONS) == "Reject"], ".choice"),
+        (lambda: [ask("Pay?", options=OPTIONS) != "Reject"], ".choice"),
+        (lambda: [ask("Continue?") == "OK"], ".choice"),
+        (lambda: ["Reject" not in ask("Pay?", options=OPTIONS, multiple=True)], ".chosen_options"),
+        (lambda: [bool(once("ask", lambda: ask("Pay?", options=OPTIONS)))], ".choice"),
+        (lambda: [once("ask", lambda: ask("Pay?", options=OPTIONS)) != "Reject"], ".choice"),
+        (lambda: ask("Pay?", options="Yes").choice, "Pass a list"),
     ],
 )
-def test_a_probable_mistake_is_logged_or_fails_a_strict_task(
-    driver, caplog, function, result, remedy, strict
-):
-    run = AskingRun(driver, function, strict=strict)
+def test_a_mistake_fails_the_task_even_if_it_is_caught(driver, function, remedy, strict):
+    def ignore_errors():
+        with contextlib.suppress(Exception):
+            function()
+
+    run = AskingRun(driver, ignore_errors, strict=strict)
     if run.is_waiting:
         run.answer(run.supervisor.row.options[-1])
-    if strict:
-        assert run.outcome.state == "failed"
-        assert remedy in str(run.outcome.error)
-    else:
-        assert run.result == result
-        assert remedy in caplog.text
+    assert run.outcome.state == "failed"
+    assert remedy in str(run.outcome.error)
+
+
+def test_an_answer_with_one_option_is_true(driver):
+    run = AskingRun(driver, lambda: "noted" if ask("Any note?", form={"note": ""}) else "nothing")
+    run.answer(note="")
+    assert run.result == "noted"
+
+
+def test_a_function_can_return_an_answer_from_once(driver):
+    run = AskingRun(driver, lambda: once("ask", lambda: ask("Pay?", options=OPTIONS)))
+    run.answer("Reject")
+    assert run.result["chosen_options"] == ["Reject"]
 
 
 def test_a_strict_function_can_return_its_answer(driver):
@@ -249,11 +263,11 @@ def test_model_validation_error_reopens_the_request(driver):
     ("replay", "difference"),
     [
         (lambda: None, "'Which?' is no longer asked"),
-        (lambda: ask("Which?", options=["a", "c"]), "its options changed"),
-        (lambda: ask("Which?", options=["a", "b"], form={"n": 1}), "its fields changed"),
+        (lambda: ask("Which?", name="other", options=["a", "b"]), "its name changed"),
+        (lambda: ask("How many?", options=["a", "b"], form={"n": 1}), "its name changed"),
     ],
 )
-def test_a_question_that_has_gone_or_changed(driver, replay, difference):
+def test_a_question_that_has_gone_fails_the_task(driver, replay, difference):
     calls = [lambda: ask("Which?", options=["a", "b"]), replay]
     run = AskingRun(driver, lambda: str(calls.pop(0)()))
     run.answer("a")

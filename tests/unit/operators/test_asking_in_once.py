@@ -45,7 +45,7 @@ def test_each_approved_order_is_refunded_once(driver, strict):
     run = AskingRun(driver, lambda: refund_orders("ABC", refunded), strict=strict)
     for option in ("Approve", "Reject", "Approve"):
         run.answer(option)
-    assert (run.outcome.state, refunded, run.notes) == ("success", ["A", "C"], [])
+    assert (run.outcome.state, refunded) == ("success", ["A", "C"])
 
 
 @pytest.mark.parametrize("retried_after", [None, 1, 2, 3, 4, 5])
@@ -75,7 +75,7 @@ def test_an_answer_does_not_move_to_another_once(driver):
     run = AskingRun(driver, lambda: refund_orders(orders, refunded), strict=True)
     orders.reverse()
     run.answer("Approve")
-    assert (type(run.outcome.error), refunded) == (QuestionsChanged, [])
+    assert (run.is_waiting, refunded) == (True, [])
 
 
 def test_a_rejection_is_not_passed_over_unread(driver):

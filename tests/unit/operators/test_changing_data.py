@@ -28,7 +28,6 @@ class Ledger:
         #: The invoices that were answered in this try.
         self.answered = []
         self.wrong_uses = []
-        self.shifted_uses = []
 
     def settle(self, invoices):
         for invoice in invoices:
@@ -36,8 +35,6 @@ class Ledger:
             answer = ask(**wording, name="pay", options=["Approve", "Reject"], form={"seen": ""})
             if answer.form["seen"] != invoice:
                 self.wrong_uses.append((invoice, answer.form["seen"]))
-                if invoice in self.answered:
-                    self.shifted_uses.append((invoice, answer.form["seen"]))
             if answer.choice == "Approve" and self.removes_paid and invoice in self.unpaid:
                 self.unpaid.remove(invoice)
 
@@ -64,22 +61,18 @@ class Ledger:
                 self.answered.clear()
                 run.retry()
                 continue
-            invoice = getattr(run.supervisor.row, self.place)
+            invoice = getattr(run.supervisor.row, self.place).splitlines()[-1]  # A notice may precede it.
             self.answered.append(invoice)
             run.answer(self.random.choice(["Approve", "Reject"]), seen=invoice)
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-@pytest.mark.parametrize("arguments", [{}, {"strict": True}], ids=["default", "strict"])
-def test_an_answer_is_never_used_silently_for_other_content(driver, arguments, seed):
+def test_an_answer_is_never_used_for_other_content(driver, seed):
     ledger = Ledger(seed)
-    run = AskingRun(driver, lambda: ledger.settle(list(ledger.unpaid)), **arguments)
+    run = AskingRun(driver, lambda: ledger.settle(list(ledger.unpaid)))
     ledger.answer_questions(run, retry_rate=0.3)
     assert run.outcome.error is None or isinstance(run.outcome.error, QuestionsChanged)
-    assert ledger.shifted_uses == []
-    assert bool(run.notes) == bool(ledger.wrong_uses)
-    if arguments:
-        assert ledger.wrong_uses == []
+    assert ledger.wrong_uses == []
 
 
 @pytest.mark.parametrize("seed", range(4))

@@ -104,10 +104,10 @@ def test_racing_threads_open_and_announce_one_question(driver):
 @pytest.mark.parametrize("run_all", [run_with_gather, run_in_task_group])
 def test_calls_that_change_their_order_fail_without_a_retry(driver, run_all):
     """An exception group would be retried."""
-    calls = [partial(ask, name) for name in TOOLS]
+    calls = [partial(ask, "Allow?", name=name, options=["Yes", "No"]) for name in TOOLS]
     run = AskingRun(driver, lambda: run_all(*calls))
     calls.reverse()
-    run.answer()
+    run.answer("Yes")
     assert isinstance(run.outcome.error, QuestionsChanged)
     assert "ask before you start them" in str(run.outcome.error)
 
@@ -212,31 +212,30 @@ def test_threads_that_change_their_order_get_their_own_answers(driver, monkeypat
     run = AskingRun(driver, run_tools, strict=strict)
     for option in ("Yes", "No", "No"):  # The first run asks about A.
         run.answer(option)
-    assert (run.outcome.state, set(refunded), run.notes) == ("success", {"A"}, [])
+    assert (run.outcome.state, set(refunded)) == ("success", {"A"})
 
 
-@pytest.mark.parametrize("strict", [None, False])
-def test_a_lone_thread_with_a_timestamp_waits_once_for_each_answer(driver, monkeypatch, waits, strict):
+def test_a_lone_thread_with_a_timestamp_waits_once_for_each_answer(driver, monkeypatch, waits):
     """No call ever matches exactly."""
-    monkeypatch.setattr("airflow_handoff.operators.conversation._MATCH_SECONDS", 0.01)
+    monkeypatch.setattr("airflow_handoff.operators.replaying._MATCH_SECONDS", 0.01)
     clock = itertools.count()
 
     def run_tool():
         return [ask("Allow?", body=f"At {next(clock)}", options=TOOLS).choice for _ in TOOLS]
 
-    run = AskingRun(driver, lambda: asyncio.to_thread(run_tool), strict=strict)
+    run = AskingRun(driver, lambda: asyncio.to_thread(run_tool), strict=False)
     for option in TOOLS:
         run.answer(option)
     assert (run.result, len(waits)) == (list(TOOLS), len(TOOLS))
 
 
 def test_a_lone_thread_with_changing_form_values_waits_once_for_each_answer(driver, monkeypatch, waits):
-    """Initial values may change even in a strict task."""
-    monkeypatch.setattr("airflow_handoff.operators.conversation._MATCH_SECONDS", 0.01)
+    """The initial values of a named call may change."""
+    monkeypatch.setattr("airflow_handoff.operators.replaying._MATCH_SECONDS", 0.01)
     clock = itertools.count()
 
     def run_tool():
-        return [ask("Allow?", form={"at": next(clock)}, options=TOOLS).choice for _ in TOOLS]
+        return [ask("Allow?", name="tool", form={"at": next(clock)}, options=TOOLS).choice for _ in TOOLS]
 
     run = AskingRun(driver, lambda: asyncio.to_thread(run_tool), strict=True)
     for option in TOOLS:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import subprocess
 import sys
 from decimal import Decimal
@@ -9,6 +10,7 @@ from decimal import Decimal
 import pandas as pd
 import pytest
 from airflow.sdk import DAG
+from dev.harness import SUSPENDED
 
 from airflow_handoff._lint import checks
 from airflow_handoff.decorators import Question, task
@@ -63,11 +65,66 @@ def test_a_condition_cannot_change_the_result(driver):
     assert driver.supervisor.xcom("review") == {"amount": 5, "to": "Mira"}
 
 
-@pytest.mark.parametrize(("number", "warns"), [(4200, True), (1, False)])
-def test_a_number_approves_with_a_warning(driver, caplog, number, warns):
-    """An amount was probably meant to be compared."""
-    assert driver.start(build_review(5, lambda context: number)).state == "success"
-    assert ("approve_if is the number" in caplog.text) == warns
+@pytest.mark.parametrize(
+    ("value", "approves"),
+    [
+        *((value, True) for value in (1, True, pd.Series([1])[0], pd.Series([True])[0])),
+        *(
+            (value, False)
+            for value in (0, None, 4200, -1, 0.93, 1.0, float("nan"), float("inf"), pd.NA, pd.NaT)
+        ),
+        (pd.Series([0.93], dtype="float32")[0], False),
+    ],
+)
+def test_only_true_and_one_approve(driver, value, approves):
+    """A SQL boolean is 1. A join in pandas gives NaN for a supplier that is not in the table."""
+    outcome = driver.start(build_review(9000, lambda context: value))
+    assert outcome.state == ("success" if approves else SUSPENDED)
+
+
+def wrap(function):
+    """Decorate a function as logging and retry libraries do."""
+    return functools.wraps(function)(lambda *args, **kwargs: function(*args, **kwargs))
+
+
+@pytest.mark.parametrize(("amount", "state"), [(9000, SUSPENDED), (42, "success")])
+@pytest.mark.parametrize(
+    "condition",
+    [
+        lambda result: result.get("amount", 0) < 100,
+        lambda result, limit=100: result.get("amount", 0) < limit,
+        lambda *, result: result.get("amount", 0) < 100,
+        wrap(lambda result: result.get("amount", 0) < 100),
+    ],
+)
+def test_a_sole_parameter_named_result_gets_the_result(driver, condition, amount, state):
+    """The context has no amount either, so it would always be approved."""
+    assert driver.start(build_review({"amount": amount}, condition)).state == state
+
+
+@pytest.mark.parametrize("condition", [lambda ctx: "ti" in ctx, lambda _: "ti" in _])
+def test_the_usual_names_get_the_context(driver, condition):
+    """The result has no task instance."""
+    assert driver.start(build_review({"amount": 5}, condition)).state == "success"
+
+
+@pytest.mark.parametrize(
+    "condition",
+    [lambda invoice: True, wrap(lambda invoice: True), lambda result, context: True, bool],
+)
+def test_a_parameter_that_could_mean_either_fails_before_asking(driver, condition):
+    """Each would approve whatever it gets."""
+    assert "(result) or (context, result)" in str(driver.start(build_review(5, condition)).error)
+
+
+@pytest.mark.parametrize(
+    ("condition", "state"), [(lambda c: True, "success"), (lambda result: True, "failed")]
+)
+def test_an_operator_without_a_result_passes_the_context_under_any_other_name(driver, condition, state):
+    """Only the name result promises something else."""
+    with DAG("conditions"):
+        approval = ApprovalOperator(task_id="ask", subject="Pay?", approve_if=condition)
+    assert driver.start(approval).state == state
 
 
 def test_a_condition_without_a_parameter_fails_with_a_remedy(driver):

@@ -61,7 +61,7 @@ def correct(row_type, expected, choose):
         value = column.kind.make(choose)
         while column.stored(value) == expected[column.name]:
             value = column.kind.make(choose)
-        cells[column.shown_as] = column.kind.write(value)
+        cells[column.shown_as] = column.kind.write(column.stored(value))  # A validator must not round it.
         expected[column.name] = column.stored(value)
     if row_type.calculated:
         expected["gross"] = expected["net"] * 2

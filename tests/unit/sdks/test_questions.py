@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 import yaml
-from dev.harness import build_event, mock_supervisor
-from tests.unit.operators.conversations import AskingRun, convert_to_first_format
+from dev.harness import ADA, SUSPENDED, build_event, mock_supervisor
+from tests.unit.operators.conversations import AskingRun, convert_to_first_format, drop_passed_digests
 from tests.unit.sdks.programs import build, extract_sdk
 
 from airflow_handoff.conformance.case import Holdings
@@ -19,8 +19,15 @@ from airflow_handoff.conformance.trial import Trial, run_single_task
 from airflow_handoff.decorators import QuestionsChanged, ask
 
 EXAMPLES = yaml.safe_load((Path(__file__).resolve().parents[3] / "sdks" / "questions.yaml").read_bytes())
-DEFAULTS = {"strict": None, "catches": False, "upgraded": False, "error": None, "reports": 0}
-REPORT = "Its answer still applies"
+DEFAULTS = {
+    "strict": None,
+    "catches": False,
+    "upgraded": None,
+    "error": None,
+    "waits": None,
+    "asked_again": 0,
+}
+NOTICE = "**Asked again. The question changed"
 
 
 def complete_questions(questions):
@@ -28,8 +35,28 @@ def complete_questions(questions):
     return [defaults | ({"body": item} if isinstance(item, str) else item) for item in questions]
 
 
+def build_answer(example):
+    is_timeout = example.get("times_out", False)
+    return build_event("Approve", user=None if is_timeout else ADA, timedout=is_timeout)
+
+
+def check_requests(example, requests):
+    """Compare the body and the defaults of each request that all runs have opened."""
+    defaults_after_notice = [defaults or None for body, defaults in requests if body.startswith(NOTICE)]
+    expected_defaults = ["Approve"] if example.get("times_out") else None
+    assert defaults_after_notice == [expected_defaults] * example["asked_again"]
+    if example["waits"]:
+        assert requests[-1][0].splitlines()[-1] == example["waits"]
+
+
+def find_expected_state(example, waiting_state):
+    if example["waits"]:
+        return waiting_state
+    return "failed" if example["error"] else "success"
+
+
 @pytest.mark.parametrize("name", EXAMPLES)
-def test_ask(name, caplog):
+def test_ask(name):
     example = DEFAULTS | EXAMPLES[name] | EXAMPLES[name].get("ask", {})
     remaining_runs = list(example["runs"])
     used = []
@@ -38,9 +65,8 @@ def test_ask(name, caplog):
         used.clear()
         for item in complete_questions(remaining_runs.pop(0)):
             try:
-                ask(
-                    item["subject"], body=item["body"], options=item["options"], form={"value": item["value"]}
-                )
+                form = {"value": item.pop("value")}
+                ask(**item, form=form, defaults=["Approve"])
             except QuestionsChanged:
                 if example["catches"]:
                     continue
@@ -49,17 +75,21 @@ def test_ask(name, caplog):
 
     with mock_supervisor() as driver:
         run = AskingRun(driver, ask_questions, strict=example["strict"])
-        if example["upgraded"]:
-            run.resume({**convert_to_first_format(run.outcome.kwargs), "event": build_event("Approve")})
+        if example["upgraded"] == "none":
+            run.change_stored_kwargs(convert_to_first_format)
+        elif example["upgraded"]:
+            run.change_stored_kwargs(drop_passed_digests)
         while remaining_runs:
-            run.answer("Approve")
+            assert run.is_waiting, run.outcome.error
+            run.resume({**run.outcome.kwargs, "event": build_answer(example)})
+        rows = driver.supervisor.list_messages("CreateHITLDetailPayload")
 
     assert used == example["used"]
-    assert caplog.text.count(REPORT) == len(run.notes) == example["reports"]
-    assert run.outcome.state == ("failed" if example["error"] else "success")
+    check_requests(example, [(row.body, row.defaults) for row in rows])
+    assert run.outcome.state == find_expected_state(example, SUSPENDED)
     if example["error"]:
         assert example["error"] in str(run.outcome.error)
-        assert "once(" in str(run.outcome.error)
+        assert "repeats every call of once()" in str(run.outcome.error)
 
 
 @pytest.fixture(scope="module", params=["go", "python", "rust"])
@@ -74,7 +104,8 @@ def run_program(program, example, questions, previous_report=None):
     changes = {"should_retry": True}
     if previous_report:
         changes["next_method"] = previous_report["next_method"]
-        changes["next_kwargs"] = {**previous_report["next_kwargs"], "event": {"chosen_options": ["Approve"]}}
+        event = {"chosen_options": ["Approve"], "timedout": example.get("times_out", False)}
+        changes["next_kwargs"] = {**previous_report["next_kwargs"], "event": event}
     holdings = Holdings(xcoms={"script": {"return_value": script}})
     return run_single_task(program, "questions.ask", holdings=holdings, changes=changes).record
 
@@ -85,19 +116,26 @@ def test_ask_human(program, name):
     example = DEFAULTS | EXAMPLES[name]
     first_questions, *later_runs = example["runs"]
     record = run_program(program, example, first_questions)
-    if example["upgraded"]:
+    if example["upgraded"] == "none":
         del record.report["next_kwargs"]["handoff_sdk_content"]
+    elif example["upgraded"]:
+        content = record.report["next_kwargs"]["handoff_sdk_content"]
+        record.report["next_kwargs"]["handoff_sdk_content"] = {
+            key: content[key] for key in ("digest", "options")
+        }
     log = ""
+    requests = list(record.requests)
     for questions in later_runs:
         record = run_program(program, example, questions, record.report)
         log += read_log(record)
+        requests += record.requests
 
     assert [request["value"] for request in record.requests if request.get("key") == "used"] == example[
         "used"
     ]
-    assert log.count(REPORT) == example["reports"]
+    check_requests(example, [(row["body"], row.get("defaults")) for row in requests if "subject" in row])
     assert log.count("its answer [Approve] was not read") == example.get("unread", 0)
-    assert record.report["state"] == ("failed" if example["error"] else "success")
+    assert Trial(record).outcome == find_expected_state(example, "awaiting_input")
     if example["error"]:
         assert example["error"] in log
         assert "task state store" in log
@@ -106,7 +144,7 @@ def test_ask_human(program, name):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("ending", "strict", "state"),
-    [("reschedule", True, "failed"), ("reschedule", None, "up_for_reschedule"), ("skip", True, "skipped")],
+    [("reschedule", None, "failed"), ("reschedule", False, "up_for_reschedule"), ("skip", True, "skipped")],
 )
 def test_unread_answer_is_reported_if_the_function_does_not_return(program, ending, strict, state):
     example = DEFAULTS | {"strict": strict, "ending": ending}
@@ -152,7 +190,7 @@ def allow_only_reading(program, task):
     """Answer the question that each start shows, and return the last record with the tools that have run."""
     changes = {}
     used = set()
-    for _ in range(4):
+    for _ in range(6):
         record = run_single_task(program, task, holdings=Holdings(), changes=changes).record
         used |= {request["value"] for request in record.requests if request.get("key") == "used"}
         if record.report["type"] != "AwaitInputTask":
@@ -173,7 +211,7 @@ def read_log(record):
 def test_threads_ask_in_turn_or_fail_if_their_order_changes(program):
     record, used = allow_only_reading(program, "questions.race")
     assert "delete" not in used
-    if record.report["state"] == "success":
+    if Trial(record).outcome == "success":
         assert used == {"read"}
     else:
         assert "ask before you start them" in read_log(record)

@@ -107,10 +107,11 @@ class EarlierAttempts(NamedTuple):
     objections: tuple[PastEvent, ...] = ()
     has_outdated_answer: bool = False
 
-    def build_notice(self, about_decision: str) -> str:
+    def build_notice(self, about_decision: str, state: RequestState | None = None) -> str:
         """Return the "Asked again" notice. *about_decision* describes the decision before a clear, if any."""
         about_retry = _OUTDATED_ANSWER if self.has_outdated_answer else ""
-        reasons = " ".join(filter(None, (about_decision, about_retry)))
+        about_change = state.asked_again if state else None
+        reasons = " ".join(filter(None, (about_change, about_decision, about_retry)))
         return f"Asked again. {reasons}" if reasons else ""
 
     def list_user_names(self) -> set[str]:

@@ -166,6 +166,8 @@ def _store_pushed_value(record: RequestRecord, key: str, value: Any) -> None:
     if key == XCom.ONCE:
         result = json.loads(value) if isinstance(value, str) else value  # Workers of 0.12 send both.
         details = entries.Once(name=result["name"], encrypted=audit_log.encrypt_value(result["value"]))
+        if result.get("types"):  # Their paths have the keys of the value.
+            details.encrypted_types = audit_log.encrypt_value(result["types"])
         audit_log.append_entry(details, record, record.task_id)
     elif key == XCom.DRAFT:
         drafts.store_draft(record, value["round"], value["content"])

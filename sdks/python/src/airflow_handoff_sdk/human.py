@@ -8,14 +8,14 @@ import logging
 from airflow_handoff_sdk.context import current_context
 from airflow_handoff_sdk.errors import HumanTimeout
 from airflow_handoff_sdk.jsonsafe import check, revive
-from airflow_handoff_sdk.outcomes import Fail, Suspend, iso_duration
-from airflow_handoff_sdk.replay import ASK_METHOD, describe_content
+from airflow_handoff_sdk.outcomes import Suspend, iso_duration
+from airflow_handoff_sdk.replay import ASK_METHOD, Discarded, describe_content
 from airflow_handoff_sdk.requests import UNSET, AwaitInputTask, CreateHITLDetailPayload
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from datetime import datetime
-    from typing import Any, Sequence
+    from typing import Any, NoReturn, Sequence
 
     from airflow_handoff_sdk.outcomes import Duration
 
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 class Answer:
     """The user's response, or the defaults if the request timed out."""
 
-    __slots__ = ("_strict", "chosen_options", "params_input", "responded_at", "responded_by", "timedout")
+    __slots__ = ("_is_decision", "chosen_options", "params_input", "responded_at", "responded_by", "timedout")
 
     def __init__(self, event: dict[str, Any]) -> None:
         self.chosen_options: list[str] = list(event.get("chosen_options") or ())
@@ -31,7 +31,7 @@ class Answer:
         self.responded_at: datetime | None = revive(event.get("responded_at"))
         self.responded_by: dict[str, str] | None = event.get("responded_by_user")
         self.timedout = bool(event.get("timedout"))
-        self._strict: bool | None = None
+        self._is_decision = False
 
     @property
     def choice(self) -> str:
@@ -39,24 +39,21 @@ class Answer:
         return self.chosen_options[0] if self.chosen_options else ""
 
     def __bool__(self) -> bool:
-        message = (
-            'An answer is always true, even after "Reject". Test answer.choice, or "answer is not None".'
-        )
-        _report_mistake(message, self._strict)
+        if self._is_decision:
+            _fail_for_mistake(
+                'An answer is always true, even after "Reject". Test answer.choice, or "answer is not None".'
+            )
         return True
 
+    # Without a hash, `answer in {"Reject"}` is an error too.
     def __eq__(self, other: object) -> bool:
         if isinstance(other, (str, bool, list, tuple)):
-            _report_mistake(f"An answer never equals {other!r}. Compare answer.choice instead.", self._strict)
+            _fail_for_mistake(f"An answer never equals {other!r}. Compare answer.choice instead.")
         return NotImplemented
 
-    __hash__ = object.__hash__
 
-
-def _report_mistake(message: str, strict: bool | None) -> None:
-    if strict:
-        raise Fail(f"{message} This is an error because of strict=True.")
-    logging.getLogger("airflow_handoff_sdk").warning("%s", message)
+def _fail_for_mistake(message: str) -> NoReturn:
+    current_context().replay.fail(message)
 
 
 def ask_human(
@@ -87,10 +84,10 @@ def ask_human(
     :param params: form fields by name: a value, or ``{"value": ..., "schema": {...}, "description": ...}``.
     :param assigned_users: the users who can answer, as ``{"id": ..., "name": ...}``. Defaults to all users.
     :param timeout: seconds or a ``timedelta``.
-    :param strict: what happens if the body or the options differ when the function runs again. ``True`` fails
-        the task, and ``False`` applies the answer. By default, the answer applies and the change is logged.
-        ``True`` also fails a task that continues without asking an answered question again.
-    :raises Fail: if a strict question has changed, or if any question has moved to the position of another.
+    :param strict: by default, an answer applies only to the body, options and initial values that were
+        shown. If those of the question just answered differ when the function runs again, it is asked
+        once more. Pass ``False`` if it has a timestamp or a live count.
+    :raises Fail: if a question changes a second time, or an earlier one changes.
     :raises HumanTimeout: if a request without defaults times out. The task then fails without retries, unless
         the function catches the error or the retry policy decides otherwise.
     :raises ValueError: for empty or duplicate options, or invalid defaults.
@@ -98,15 +95,19 @@ def ask_human(
     context = current_context()
     replay = context.replay
     if isinstance(options, str):
-        message = f"options={options!r} makes each character an option. Pass a list, as in [{options!r}]."
-        _report_mistake(message, strict)
-    content = describe_content(subject, body, options)
-    if strict:
-        content["strict"] = True
+        replay.fail(f"options={options!r} makes each character an option. Pass a list, as in [{options!r}].")
+    fields = check(_expand_form_fields(params or {}), "params")
+    values = {name: field["value"] for name, field in fields.items()}
+    content = describe_content(subject, body, options, values)
+    content["strict"] = strict is not False
     with replay.lock:
-        event = replay.next(subject, content, strict)
-        if event is not None:
-            return _read_answer(subject, event, strict)
+        replayed = replay.next(subject, content)
+        if isinstance(replayed, dict):
+            return _read_answer(subject, replayed, options)
+        if isinstance(replayed, Discarded):
+            body = replayed.add_notice(body)
+            if replayed.is_from_user:  # A timeout must not overrule that user.
+                defaults = None
         _check_options(list(options), list(defaults or ()), multiple)
         context.request(
             CreateHITLDetailPayload(
@@ -116,7 +117,7 @@ def ask_human(
                 body=body,
                 defaults=UNSET if defaults is None else list(defaults),
                 multiple=multiple,
-                params=check(_expand_form_fields(params or {}), "params"),
+                params=fields,
                 assigned_users=[dict(user) for user in assigned_users or ()],  # type: ignore[misc]
             )
         )
@@ -132,11 +133,11 @@ def ask_human(
         raise replay.suspension
 
 
-def _read_answer(subject: str, event: dict[str, Any], strict: bool | None) -> Answer:
+def _read_answer(subject: str, event: dict[str, Any], options: Sequence[str]) -> Answer:
     if event.get("error"):
         raise HumanTimeout(f"{subject!r}: {event['error']}")
     answer = Answer(copy.deepcopy(event))
-    answer._strict = strict
+    answer._is_decision = len(options) > 1
     user = (answer.responded_by or {}).get("name")
     fields = {"subject": subject, "options": answer.chosen_options, "user": user}
     logging.getLogger("airflow_handoff_sdk").info("Received an answer.", extra=fields)
@@ -144,6 +145,8 @@ def _read_answer(subject: str, event: dict[str, Any], strict: bool | None) -> An
 
 
 def _check_options(options: list[str], defaults: list[str], multiple: bool) -> None:
+    if not all(isinstance(option, str) for option in options):
+        raise ValueError(f"options must be strings, got {options!r}")
     if not options or len(set(options)) < len(options):
         raise ValueError(f"options must be non-empty and unique, got {options!r}")
     if not set(defaults) <= set(options) or (len(defaults) > 1 and not multiple):

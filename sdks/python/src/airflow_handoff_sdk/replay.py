@@ -5,12 +5,11 @@ from __future__ import annotations
 import logging
 import threading
 
-from airflow_handoff_sdk.errors import SdkError
 from airflow_handoff_sdk.outcomes import Fail, Suspend
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import Any, Sequence
+    from typing import Any, NoReturn, Sequence
 
 #: The ``next_method`` of a task that is awaiting input.
 ASK_METHOD = "handoff_sdk.ask_human"
@@ -20,21 +19,83 @@ _CONTENT = "handoff_sdk_content"
 _RESUME = "handoff_sdk_resume"
 _REMEDY = "Read data that can change only once, and keep it in the task state store (ctx.state)."
 _ORDER_REMEDY = "If concurrent calls can change their order, ask before you start them."
+_CLEAR_WARNING = "Clearing the task asks every question again, and repeats the steps between them."
+_NOTICE = "**Asked again. The question changed after the last answer, so that answer does not apply.**"
+_TIMEOUT_NOTICE = "**Asked again. The question changed before it timed out.**"
 
 
-def describe_content(subject: str, body: str | None, options: Sequence[str]) -> dict[str, Any]:
-    """Return the record of what a question shows. Every SDK computes the same digest."""
+def describe_content(
+    subject: str, body: str | None, options: Sequence[str], values: dict[str, Any]
+) -> dict[str, Any]:
+    """Return the record of what a question shows. Every SDK computes the same ``digest``.
+
+    :param values: the initial values of its form, in JSON types.
+    """
     import hashlib  # Most tasks ask nothing.
+    import json
 
     digest = hashlib.sha256()
     for part in (subject, body or "", *options):
         encoded = str(part).encode("utf-8", "replace")
         digest.update(b"%d:%s" % (len(encoded), encoded))
-    return {"digest": f"v1:{digest.hexdigest()}", "options": list(options)}
+    values_text = json.dumps(values, sort_keys=True, default=str)
+    return {
+        "digest": f"v1:{digest.hexdigest()}",
+        "options": list(options),
+        "fields": sorted(values),
+        "values": hashlib.sha256(values_text.encode()).hexdigest(),
+    }
 
 
-def _is_strict(answer: dict[str, Any]) -> bool:
-    return bool((answer.get("content") or {}).get("strict"))
+def _get_content(answer: dict[str, Any]) -> dict[str, Any]:
+    """Return what an answered question has shown. Earlier releases recorded only a part of it, or nothing."""
+    return answer.get("content") or {}
+
+
+def _has_one_option(answer: dict[str, Any]) -> bool:
+    return len(_get_content(answer).get("options", ())) == 1
+
+
+def _drop_digits(subject: str) -> str:
+    return "".join(char for char in subject if char not in "0123456789")
+
+
+def _is_from_user(answer: dict[str, Any]) -> bool:
+    return not (answer["event"].get("error") or answer["event"].get("timedout"))
+
+
+def _agrees(answer: dict[str, Any], content: dict[str, Any], *keys: str) -> bool:
+    """Return whether these parts of a question are as recorded, as far as they are recorded."""
+    return all(_get_content(answer).get(key, content[key]) == content[key] for key in keys)
+
+
+def _describe_change(answer: dict[str, Any], subject: str, content: dict[str, Any]) -> str | None:
+    if answer["subject"] != subject:
+        return f"its subject is now {subject!r}"
+    if not _agrees(answer, content, "options"):
+        return "its options differ"
+    if not _agrees(answer, content, "digest"):
+        return "its body differs"
+    return None if _agrees(answer, content, "values") else "the initial values of its form differ"
+
+
+def _log_warning(text: str) -> None:
+    logging.getLogger("airflow_handoff_sdk").warning("%s", text)
+
+
+class Discarded:
+    """The answer that a changed question has lost.
+
+    :param is_from_user: whether a user gave it, as opposed to a timeout.
+    """
+
+    def __init__(self, *, is_from_user: bool) -> None:
+        self.is_from_user = is_from_user
+
+    def add_notice(self, body: str | None) -> str:
+        """Return a body that says why the question is asked again."""
+        notice = _NOTICE if self.is_from_user else _TIMEOUT_NOTICE
+        return f"{notice}\n\n{body}" if body else notice
 
 
 class Replay:
@@ -43,9 +104,9 @@ class Replay:
     def __init__(self, next_method: str | None, next_kwargs: Any) -> None:
         self.answers: list[dict[str, Any]] = []
         self.used = 0
-        #: The digest that each replayed question has had in this process.
-        self.shown_digests: list[str] = []
-        #: Set if a changed question must fail the task, even if the function continues.
+        #: What each replayed question has shown in this process, by position.
+        self.shown: dict[int, tuple[str, str]] = {}
+        #: Set if a changed question or a mistake must fail the task, even if the function continues.
         self.failure: Fail | None = None
         #: Set once a question is open. A second one would replace it, and pass its answer to the first.
         self.suspension: Suspend | None = None
@@ -74,76 +135,107 @@ class Replay:
 
     def check_unread_answers(self, *, may_fail: bool) -> None:
         """Report the answers that the function has not asked for again. A strict one may fail the task."""
-        for position, answer in enumerate(self.answers[self.used :], start=self.used + 1):
-            options = ", ".join(map(str, answer["event"].get("chosen_options") or ()))
-            text = (
-                f"Question {position} ({answer['subject']!r}) is no longer asked, so its answer [{options}] "
-                f"was not read. {_REMEDY} {_ORDER_REMEDY}"
-            )
-            if may_fail and _is_strict(answer):
-                raise Fail(text)
-            logging.getLogger("airflow_handoff_sdk").warning("%s", text)
+        for index in self._list_unread():
+            answer = self.answers[index]
+            if _has_one_option(answer):
+                continue
+            if may_fail and _get_content(answer).get("strict"):
+                self.fail(self._describe_unread_answer(index))
+            _log_warning(self._describe_unread_answer(index))
 
-    def next(self, subject: str, content: dict[str, Any], strict: bool | None) -> dict[str, Any] | None:
-        """Return the event of the next answer, or ``None`` if the question is new."""
+    def fail(self, reason: str) -> NoReturn:
+        """Fail the task without retries, even if the function catches the error."""
+        self.failure = Fail(reason)
+        raise self.failure
+
+    def _list_unread(self) -> list[int]:
+        indexes = range(self.used, len(self.answers))
+        return [index for index in indexes if not self.answers[index].get("dropped")]
+
+    def _describe_unread_answer(self, index: int) -> str:
+        answer = self.answers[index]
+        options = ", ".join(map(str, answer["event"].get("chosen_options") or ()))
+        return (
+            f"Question {index + 1} ({answer['subject']!r}) is no longer asked, so its answer [{options}] "
+            f"was not read. {_REMEDY} {_ORDER_REMEDY}"
+        )
+
+    def next(self, subject: str, content: dict[str, Any]) -> dict[str, Any] | Discarded | None:
+        """Return the event of the next answer, or ``None`` if the question is new.
+
+        If the question just answered has changed, discard that answer and mark *content* as asked again.
+        """
         if self.failure is not None:
             raise self.failure
         if self.suspension is not None:
             raise self.suspension
-        if self.used >= len(self.answers):
+        index = self._find_answer(subject, content)
+        for answer in self.answers[self.used : index]:
+            answer["dropped"] = True
+        self.used = index
+        if index == len(self.answers):
             return None
-        answer = self.answers[self.used]
-        if answer["subject"] != subject:
-            self._fail_for_strict_answer()
-            raise SdkError(
-                f"question {self.used + 1} changed from {answer['subject']!r} to {subject!r}: a task "
-                f"must ask the same questions in the same order each time it runs. {_ORDER_REMEDY} {_REMEDY}"
-            )
+        change = self._find_refused_change(index, subject, content)
+        if change is not None:
+            return self._discard_answer(index, subject, content, change)
         self.used += 1
-        self.shown_digests.append(content["digest"])
-        self._check_content(answer, content, strict)
-        return answer["event"]  # type: ignore[no-any-return]
+        self.shown[self.used] = (content["digest"], content["values"])
+        return self.answers[index]["event"]  # type: ignore[no-any-return]
 
-    def _fail_for_strict_answer(self) -> None:
-        """Fail without retries if a strict answer is unread, because a retry would not know it."""
-        if not any(map(_is_strict, self.answers[self.used :])):
-            return
-        try:
-            self.check_unread_answers(may_fail=True)
-        except Fail as failure:
-            self.failure = failure
-            raise
+    def _find_answer(self, subject: str, content: dict[str, Any]) -> int:
+        """Return the index of a question's answer. Those before it are no longer asked."""
+        candidates = []
+        fallback = len(self.answers)
+        for index in self._list_unread():
+            candidates.append(index)
+            if not _has_one_option(self.answers[index]):
+                fallback = index
+                break
+        same_subject = [index for index in candidates if self.answers[index]["subject"] == subject]
+        applicable = [
+            index for index in same_subject if not self._find_refused_change(index, subject, content)
+        ]
+        reworded = [index for index in candidates if self._may_be_changed_latest(index, subject, content)]
+        return [*applicable, *same_subject, *reworded, fallback][0]
 
-    def _check_content(self, answer: dict[str, Any], content: dict[str, Any], strict: bool | None) -> None:
-        recorded = answer.get("content")
-        if recorded is None or recorded["digest"] == content["digest"]:
-            return
-        heading = f"Question {self.used} ({answer['subject']!r}) changed after it was asked"
+    def _may_be_changed_latest(self, index: int, subject: str, content: dict[str, Any]) -> bool:
+        """Return whether a question can be a new version of the one just answered, which has this index."""
+        answer = self.answers[index]
+        # Steps such as "Fix the file" and "Upload the rates" all have the same option.
+        if _has_one_option(answer) and _drop_digits(answer["subject"]) != _drop_digits(subject):
+            return False
+        is_similar = answer["subject"] == subject or _agrees(answer, content, "options", "fields")
+        return is_similar and index == len(self.answers) - 1
+
+    def _find_refused_change(self, index: int, subject: str, content: dict[str, Any]) -> str | None:
+        """Describe the change because of which an answer must not apply to a question."""
+        answer = self.answers[index]
+        change = _describe_change(answer, subject, content)
+        if change is None:
+            return None
         for position, other in enumerate(self.answers, start=1):
-            has_same_content = (other.get("content") or {}).get("digest") == content["digest"]
-            if has_same_content and not (strict is False and self._are_twins(self.used, position)):
-                self.failure = Fail(
-                    f"{heading}: it now equals question {position}, which would get the wrong answer. "
-                    f"{_REMEDY}"
-                )
-                raise self.failure
-        change = "its body differs" if recorded["options"] == content["options"] else "its options differ"
-        if strict:
-            self.failure = Fail(f"{heading}: {change}. {_REMEDY}")
-            raise self.failure
-        if strict is None and not answer.get("reported"):
-            answer["reported"] = True
-            logging.getLogger("airflow_handoff_sdk").warning(
-                "%s: %s. Its answer still applies. %s Set strict=True to fail instead, or strict=False if "
-                "the change is harmless.",
-                heading,
-                change,
-                _REMEDY,
-            )
+            is_equal = _get_content(other) and not _describe_change(other, subject, content)
+            if is_equal and (content["strict"] or not self._are_twins(index + 1, position)):
+                return f"it now equals question {position}, which would get the wrong answer"
+        return change if content["strict"] or answer["subject"] != subject else None
+
+    def _discard_answer(self, index: int, subject: str, content: dict[str, Any], change: str) -> Discarded:
+        """Discard the answer to a changed question, or fail if it cannot be asked again."""
+        answer = self.answers[index]
+        heading = f"Question {index + 1} ({answer['subject']!r}) changed after it was asked: {change}."
+        remedy = f"{_REMEDY} Pass strict=False if only a count or a time changes. {_ORDER_REMEDY}"
+        if not self._may_be_changed_latest(index, subject, content):
+            self.fail(f"{heading} {remedy} {_CLEAR_WARNING}")
+        if _get_content(answer).get("asked_again"):
+            self.fail(f"{heading} It has already been asked again. {remedy} {_CLEAR_WARNING}")
+        content["asked_again"] = True
+        _log_warning(f"{heading} Asking it again. {remedy}")
+        self.answers.pop()
+        return Discarded(is_from_user=_is_from_user(answer))
 
     def _are_twins(self, first: int, second: int) -> bool:
         """Return whether two questions showed the same when the later one was asked, as in a loop."""
-        later_content = self.answers[max(first, second) - 1].get("content") or {}
+        later_content = _get_content(self.answers[max(first, second) - 1])
         return min(first, second) in later_content.get("twins", ())
 
     def build_resume_kwargs(
@@ -153,8 +245,8 @@ class Replay:
 
         :param method: the resume function that is running with ``kwargs``, if any.
         """
-        shown = enumerate(self.shown_digests, start=1)
-        twins = [position for position, digest in shown if digest == content["digest"]]
+        digests = (content["digest"], content["values"])
+        twins = [position for position, shown in self.shown.items() if shown == digests]
         if twins:
             content = {**content, "twins": twins}
         state: dict[str, Any] = {_ANSWERS: self.answers, _SUBJECT: subject, _CONTENT: content}

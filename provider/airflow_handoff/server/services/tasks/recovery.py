@@ -129,7 +129,7 @@ def read_reassignments(record: RequestRecord) -> list[Any]:
 def read_once_results(record: RequestRecord, after_try: int) -> list[dict[str, Any]]:
     """Return the ``name`` of each ``once()`` call that ran, with its ``value`` if that is available.
 
-    A value that Airflow cannot pass to a task is returned as text, under ``json``.
+    A value that Airflow cannot pass to a task is returned as text, under ``json``. So are its ``types``.
     """
     results = []
     log_entries = read_attempt_entries(
@@ -144,6 +144,9 @@ def read_once_results(record: RequestRecord, after_try: int) -> list[dict[str, A
                 result["value"] = audit_log.decrypt_value(once.encrypted)
         if "value" in result and find_json_problems(result):
             result = {"name": once.name, "json": json.dumps(result["value"])}
+        if once.encrypted_types is not None:
+            with contextlib.suppress(ValueError):
+                result["types"] = json.dumps(audit_log.decrypt_value(once.encrypted_types))
         results.append(result)
     return results
 
