@@ -106,7 +106,7 @@ class History:
             ):
                 self.excluded ^= {key}
                 page.enter(f"Exclude {'the change to ' * bool(self.before)}{key}", key in self.excluded)
-            elif key in self.rows:
+            elif key in self.rows and key not in self.excluded:  # An excluded row takes no corrections.
                 for name in self.random.sample(list(COLUMNS), 2):
                     value = self.rows[key][name] = COLUMNS[name][0](self.random)
                     page.enter(f"{key}, {name.capitalize()}", COLUMNS[name][1](value))

@@ -171,6 +171,7 @@ def test_a_request_survives_the_cleaning_of_its_xcoms(airflow, store):
 def test_an_outage_is_not_a_loss(airflow, store, cli, tmp_path):
     files = {"scan.jpg": SCAN, "other.bin": b"\0"}
     run = Review(airflow, "Pay", attachments=files, edit=True)
+    earlier_page = run.open("ada")
     store.is_down = True
     response = download(run)
     assert (response.status_code, response.headers["retry-after"]) == (503, "10")
@@ -182,14 +183,14 @@ def test_an_outage_is_not_a_loss(airflow, store, cli, tmp_path):
     store.reads.clear()
     page = run.open("ada")
     assert (page.status, page.text.count("cannot be shown"), len(store.reads)) == (200, 2, 1)
-    page = page.enter("comment", "Checked by phone").press("Approve")
+    page = earlier_page.enter("comment", "Checked by phone").press("Approve")
     assert (page.status, len(store.reads), run.state("review")) == (503, 2, "pending")
     assert page.control("comment")["value"] == "Checked by phone"
     assert "no longer stored" not in page.text
     assert "secret-host" not in page.response.text + response.text
 
     store.is_down = False
-    page.press("Approve")
+    page.press("Check again").press("Approve")
     assert run.paid == ["Pay"]
     store.is_down = True
     assert "Its storage is unavailable" in open_record(run).text
@@ -245,10 +246,10 @@ def test_a_page_suggests_a_rejection_only_for_a_loss_and_if_it_has_that_option(a
     for path in store.list_files():
         path.unlink()
     page = airflow.call("ada", "GET", f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=review")
-    assert "this request cannot be answered" in page.text
-    assert "can only be rejected" in approval.open("ada").text
+    assert "cannot be answered, because “scan.jpg” is no longer stored. Clear its task" in page.text
+    assert "Reject it, or clear its task" in approval.open("ada").text
     store.is_down = True
-    assert "this request cannot be approved" in approval.open("ada").text
+    assert "cannot be approved now" in approval.open("ada").text
 
 
 def test_a_backup_has_the_scan_of_an_unanswered_request_of_a_deleted_dag(airflow, store, cli, tmp_path):

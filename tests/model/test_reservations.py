@@ -14,7 +14,7 @@ from sqlalchemy import delete, update
 
 from airflow_handoff._store import inbox
 from airflow_handoff._store import reservations as store
-from airflow_handoff.server.services.lists import next_request
+from airflow_handoff.server.services.lists.next_request import RequestQueue
 
 IS_OURS = Variable.key == "handoff_reservations"
 USER_COUNT = 4
@@ -42,9 +42,9 @@ def reserve_in_child(number, keys, barrier, results):
     user = SimpleNamespace(get_id=lambda: number)
     for _ in range(10):
         barrier.wait(60)
-        results.put(next_request.reserve_first_free(user, keys, is_personal=True).record.map_index)
+        results.put(RequestQueue(user, keys).reserve_first_free().record.map_index)
         barrier.wait(60)
-        next_request.reserve_first_free(user, [], is_personal=True)
+        RequestQueue(user, []).reserve_first_free()
 
 
 def test_racing_processes_get_different_requests(run):

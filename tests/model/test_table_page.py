@@ -20,8 +20,10 @@ def test_a_supplier_is_excluded_and_a_due_date_is_moved(airflow):
     page = page.press("Remove filter").filter("Due", "2027-01-20", "below")
     page = page.enter("New value of Due", "2027-02-15").press(f"Set Due in {len(moved)} rows")
     kept = [row for row in ROWS if row not in ROSSI]
+    kept_count = sum(row["number"] in moved for row in kept)
+    assert f"The exclusion of {len(moved) - kept_count} rows overrides this." in page.text
     summary = page.press("Approve")
-    assert f"changed Due to Feb 15, 2027 in {len(moved)} rows" in summary.text
+    assert f"changed Due to Feb 15, 2027 in {kept_count} rows" in summary.text
     assert (
         f"excluded {len(ROSSI)} rows of Rossi Trasporti SpA: In dispute {format_sums(ROSSI)}" in summary.text
     )
@@ -97,8 +99,9 @@ def test_a_restored_draft_is_announced_and_checked_for_conflicts(airflow):
     assert f"{ROWS[0]['amount']:,}" not in json.dumps(saved)
     page = run.open("ada").restore(saved)
     assert "Your unsent changes were restored." in page.text
-    assert (page.saved, run.request()["votes"]) == (saved, [])
-    assert page.press("Discard them").saved == run.open("ada").saved
+    unsigned = {"inputs": ""}  # The signature has a time.
+    assert (page.saved | unsigned, run.request()["votes"]) == (saved | unsigned, [])
+    assert page.press("Discard them").saved | unsigned == run.open("ada").saved | unsigned
     run.approve("bob", row_changes={"INV-4101": {"amount": "9.00"}})
     page = run.open("ada").restore(saved)
     assert "INV-4101, Amount is now “9.00”. You entered “2.00”" in page.text
@@ -125,4 +128,4 @@ def test_a_draft_belongs_to_one_user_and_one_request(airflow):
     run.clear("review")
     page = run.open("ada").restore(saved)
     assert "were not restored" in page.text
-    assert ("INV-4100, amount: “1.00”" in page.text, page.saved["cells"]) == (True, {})
+    assert ("INV-4100, Amount: “1.00”" in page.text, page.saved["cells"]) == (True, {})

@@ -258,7 +258,8 @@ def test_a_missing_file_allows_only_a_rejection(airflow):
         session.execute(delete(Log).filter_by(dag_id=run.dag_id, event="handoff_file"))
     page = run.open("ada")
     assert "rows of this request are no longer stored" in page.text
-    assert page.press("Approve").status == 409
+    assert "and its table are no longer stored. Reject it" in page.text
+    assert (page.can_press("Approve"), run.send("ada").status_code) == (None, 409)
     page.press("Reject")
     assert (run.state("pay"), run.paid) == ("skipped", [])
 
@@ -282,7 +283,7 @@ def test_a_signed_link_reviews_a_table(airflow):
     run.open(None, link(run, "ada")).enter("INV-4101, Amount", "777.00").press("Approve").press("Approve")
     bob = bob.enter("Exclude INV-4200", True).press("Approve")
     assert (bob.status, "777" in bob.text) == (410, False)
-    assert "INV-4100, amount: “1.00”" in bob.text
+    assert "INV-4100, Amount: “1.00”" in bob.text
     assert "INV-4200 excluded" in bob.text
 
 

@@ -21,7 +21,7 @@ MARK = "refund <del>20</del><ins>200</ins> EUR"
 
 
 def read_unfolded_html(page):
-    return re.sub(r"<details.*?</details>", "", page.response.text, flags=re.DOTALL)
+    return re.sub(r"<details.*?</details>|data-draft='.*?'", "", page.response.text, flags=re.DOTALL)
 
 
 def read_airflow_tab(run):

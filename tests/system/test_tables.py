@@ -200,12 +200,12 @@ def test_table_in_the_airflow_ui_moves_to_a_row_and_warns_if_storage_is_blocked(
         wait_for("[name=text]")
         browser.run("frames[0].location = arguments[0]", page_of(run, "review"))
         click("[aria-label='Exclude INV-4190']")
-        assert "reloaded this table" not in in_frame("return page.body.innerText")
+        assert "reloaded this page" not in in_frame("return page.body.innerText")
         click("[value=Approve]")
         wait_for("[value='row:INV-4190']")
         browser.run("history.back()")
         wait_for(".warning:focus")
-        assert "reloaded this table" in in_frame("return page.activeElement.innerText")
+        assert "reloaded this page" in in_frame("return page.activeElement.innerText")
         assert in_frame("return page.activeElement.getBoundingClientRect().top") >= 0
 
         click("[aria-label='Exclude INV-4190']")

@@ -41,12 +41,12 @@ class Intentions:
 
     @property
     def corrections(self):
-        """The key, the column and the new value of each corrected cell."""
+        """The key, the column and the new value of each corrected cell that is released."""
         return {
             (key, column, str(value))
             for key, row in self.rows.items()
             for column, value in row.items()
-            if column != "reason" and value != self.proposed[key][column]
+            if row["reason"] is None and value != self.proposed[key][column]
         }
 
     @property

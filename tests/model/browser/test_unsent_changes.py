@@ -44,13 +44,13 @@ def test_an_edit_on_the_second_page_survives_a_reload(tab):
     assert tab.read_texts(".changes ins") == ["7.50"]
 
 
-def test_a_form_is_not_sent_by_enter_and_warns_before_its_input_is_lost(airflow, site, browser):
-    tab = Tab(browser, site, Review(airflow, {"name": "Holm"}, edit=True).url)
+def test_a_form_warns_only_before_a_secret_is_lost(airflow, site, browser):
+    tab = Tab(browser, site, Review(airflow, {"name": "Holm", "password": "old"}, edit=True).url)
+    tab.type("#field-0", "Acme")
     assert not browser.run(WARNS_BEFORE_LEAVING)
-    tab.type("#field-0", "Acme" + Keys.RETURN)
+    tab.type("#field-1", "new")
     assert browser.run(WARNS_BEFORE_LEAVING)
-    tab.submit(APPROVE)
-    assert tab.read_texts(".changes ins") == ["Acme"]
+    tab.submit("[value=Reject]")
 
 
 def test_changes_survive_an_expired_login(tab, site):
@@ -86,7 +86,7 @@ def test_the_value_that_an_excluded_change_releases_is_not_struck_through(airflo
     question = Question(result=[{"number": "N10", "amount": 2}], before=[{"number": "N10", "amount": 1}])
     tab = Tab(browser, site, Review(airflow, question, **TABLE).url)
     tab.click(by_label("Exclude the change to N10"))
-    elements = map(browser.find, ("td.marked", "td.marked del", AMOUNT))
+    elements = map(browser.find, ("td.marked", ".if-excluded del", ".if-excluded ins"))
     lines = [element.value_of_css_property("text-decoration-line") for element in elements]
     assert lines == ["none", "none", "line-through"]
 

@@ -60,9 +60,16 @@ class User:
         number = next(self._amounts)
         return Decimal(f"{number}.50") if column == "amount" else f"n{number}"
 
+    def choose_editable_key(self):
+        """Return a row of the page that is not excluded, if there is one."""
+        keys = [key for key in self.list_keys() if key not in self.intentions.reasons]
+        return self.random.choice(keys) if keys else None
+
     def edit_cell(self):
         """Type in a cell, and sometimes press Enter."""
-        key = self.random.choice(self.list_keys())
+        key = self.choose_editable_key()
+        if key is None:
+            return
         column = self.random.choice(("amount", "note"))
         value = self.invent_value(column)
         self.tab.type(self.locate_cell(key, column), str(value))
@@ -76,7 +83,9 @@ class User:
 
     def edit_while_loading(self):
         """Type after pressing a button. What the page accepts, it must keep."""
-        key = self.random.choice(self.list_keys())
+        key = self.choose_editable_key()
+        if key is None:
+            return
         value = self.invent_value("amount")
         if self.tab.type_while_loading(self.harmless_button, self.locate_cell(key, "amount"), str(value)):
             self.intentions.change(key, "amount", value)
@@ -95,6 +104,8 @@ class User:
     def edit_in_second_tab(self):
         """Make a change in another tab, and then load it in this one."""
         with self.tab.open_second_tab():
+            if self.choose_editable_key() is None:
+                return
             self.edit_cell()
         self.tab.browser.until("warning", lambda: self.tab.has("#other-tab:not([hidden])"))
         self.edit_after_second_tab()

@@ -36,7 +36,7 @@ from airflow_handoff.hitl.presentation.markdown import render_text
 from airflow_handoff.hitl.presentation.result import render_full_body
 from airflow_handoff.hitl.presentation.status import Ending, Reply, Status, describe_ending, list_replies
 from airflow_handoff.hitl.presentation.table_sums import TableSum, parse_sums
-from airflow_handoff.hitl.question import REJECT, Question, Respondent
+from airflow_handoff.hitl.question import Question, Respondent
 from airflow_handoff.hitl.state import RequestState, ShownTable
 from airflow_handoff.hitl.vote_rounds import list_current_votes
 from airflow_handoff.hitl.votes import map_awaited_users
@@ -176,11 +176,8 @@ class Description:
             return capitalize_you(f"{names} tried to answer, but that answer was not saved.")
         return capitalize_you(f"{names} tried to answer, but those answers were not saved.")
 
-    def find_review_reason(self, reader: Respondent, option: str = "") -> str:
-        """Return why a list cannot show all that *reader* must see before choosing *option*, if it cannot."""
-        policy = self.state.policy if self.state else None
-        if policy and policy.comment == "required_on_reject" and option == REJECT:
-            return self._content_review_reason or "requires a comment"
+    def find_review_reason(self, reader: Respondent) -> str:
+        """Return why a list cannot show all that *reader* must see before answering, if it cannot."""
         if self._content_review_reason:
             return self._content_review_reason
         if self.checklist and self.checklist.rejections:
@@ -202,8 +199,6 @@ class Description:
             return "has a table" if state.table else "has attachments"
         if self.question.form:
             return "has a form"
-        if state and state.policy and state.policy.comment == "required":
-            return "requires a comment"
         if state and state.result and state.result.value is None:
             return "has a result that is too large to show"
         body = render_full_body(state) if state else self.question.body

@@ -23,6 +23,8 @@ from airflow_handoff.hitl.votes import name_voter
 
 #: Returns how some form values differ from the requested ones.
 Compare = Callable[[Mapping[str, Any]], Iterable[Correction]]
+#: Returns the differences between the corrected fields before and after a vote.
+CompareStep = Callable[[Mapping[str, Any], Mapping[str, Any]], Iterable[Correction]]
 
 
 def list_form_corrections(
@@ -49,6 +51,45 @@ def list_form_corrections(
     return [step for change in corrections for step in _split_by_author(change, votes, form, redact)]
 
 
+def list_form_reversals(state: RequestState, redact: Redact) -> list[Correction]:
+    """Return the steps that have undone a correction of a field or a text."""
+    omitted = PATCH_FIELDS if state.table else ()
+
+    def compare_fields(before: Mapping[str, Any], after: Mapping[str, Any]) -> list[Correction]:
+        values = {name: value for name, value in before.items() if name not in omitted}
+        return correction.find_corrections(state.question.form, values, after, redact)
+
+    return _list_reversals(list_current_votes(state), compare_fields, list_form_corrections(state, redact))
+
+
+def _list_reversals(
+    votes: Sequence[Vote], compare_step: CompareStep, corrections: Iterable[Correction]
+) -> list[Correction]:
+    """Return the steps that brought a value or a row back to what was requested.
+
+    :param corrections: Those that the request has now.
+    """
+    # A step is matched by the value that it replaces, because the rows of a list can move.
+    author_by_value: dict[Hashable, str | None] = {}
+    last_by_place: dict[Hashable, Correction] = {}
+    for vote in votes:
+        steps = [step.attribute_to(vote) for step in compare_step(*_split_changes(vote))]
+        for step in steps:
+            replaced = _identify_value(step, step.before)
+            if replaced in author_by_value:
+                author = author_by_value[replaced]
+                last_by_place[step.place] = replace(step, undoes=None if author == step.by else author)
+            else:
+                last_by_place.pop(step.place, None)
+        author_by_value |= {_identify_value(step, step.after): step.by for step in steps}
+    corrected_places = {change.place for change in corrections}
+    return [step for place, step in last_by_place.items() if place not in corrected_places]
+
+
+def _identify_value(step: Correction, value: object) -> Hashable:
+    return step.field, step.row if step.is_cell else None, step.column, dump_sorted_json(value)
+
+
 def _split_by_author(
     change: Correction, votes: Sequence[Vote], form: correction.Form, redact: Redact
 ) -> list[Correction]:
@@ -73,16 +114,15 @@ def list_table_corrections(state: RequestState, review: TableReview) -> list[Cor
     return _list_patch_corrections(get_default_values(state.question.form), state, review)
 
 
-def list_reverted_corrections(state: RequestState, review: TableReview) -> list[Correction]:
-    """Return the steps that brought a cell or a row back to what was proposed."""
-    last_by_place: dict[Hashable, Correction] = {}
-    for vote in list_current_votes(state):
-        old, new = map(Patch.from_form_values, _split_changes(vote))
-        last_by_place |= {
-            change.place: change.attribute_to(vote) for change in review.compare_patches(old, new)
-        }
-    corrected_places = {change.place for change in list_table_corrections(state, review)}
-    return [change for place, change in last_by_place.items() if place not in corrected_places]
+def list_table_reversals(state: RequestState, review: TableReview) -> list[Correction]:
+    """Return the steps that have undone a correction of a cell, or an exclusion."""
+    excluded = Patch.from_form_values(get_default_values(state.question.form)).excluded
+
+    def compare_rows(before: Mapping[str, Any], after: Mapping[str, Any]) -> list[Correction]:
+        steps = review.compare_patches(Patch.from_form_values(before), Patch.from_form_values(after))
+        return [step for step in steps if step.key not in excluded]
+
+    return _list_reversals(list_current_votes(state), compare_rows, list_table_corrections(state, review))
 
 
 def list_released_corrections(state: RequestState, review: TableReview, answer: Answer) -> list[Correction]:
@@ -101,7 +141,7 @@ def _list_patch_corrections(
     return _attribute_corrections(
         values,
         votes,
-        lambda form_values: review.compare_patches(Patch(), Patch.from_form_values(form_values)),
+        lambda form_values: review.compare_outcomes(Patch(), Patch.from_form_values(form_values)),
     )
 
 

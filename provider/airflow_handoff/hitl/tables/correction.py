@@ -31,6 +31,7 @@ class Change(NamedTuple):
     :param before: Empty if *after* describes what happened to a whole row.
     :param path: The key of a table's row, or the location of the value in the form.
     :param texts: The old and the new text of a long value, of which only the changed passages are shown.
+    :param row_key: The key with which *label* starts, if the row has one.
     """
 
     label: str
@@ -38,6 +39,7 @@ class Change(NamedTuple):
     after: str
     path: Path = ()
     texts: tuple[str, str] | None = None
+    row_key: str | None = None
 
     def format_summary(self) -> str:
         """Like ``str()``, but quote only the changed passages of a long value."""
@@ -63,6 +65,7 @@ class Correction:
     :param before: A JSON value, like *after*. For an exclusion, both are its reason or ``None``.
     :param by: The name of the approver, if it is known.
     :param on_behalf_of: The assignee, if the approver was their delegate.
+    :param undoes: The name of another approver, if this takes their correction back.
     :param label: What readers call the place, of which *row_label* is the row.
     :param kind: The type of the values.
     :param is_cell: Whether the values are shown like the cells of a table.
@@ -77,6 +80,7 @@ class Correction:
     after: Any = None
     by: str | None = None
     on_behalf_of: str | None = None
+    undoes: str | None = None
     label: str = ""
     row_label: str | None = None
     kind: FieldType = _ANY_VALUE
@@ -107,6 +111,7 @@ class Correction:
 
     def format_change(self, formats: Formats) -> Change:
         """Format it for display."""
+        row_key = self.row if isinstance(self.row, str) else None
         match self.action:
             case "excluded":
                 text = f"excluded: {reveal_invisible(self.reason or '')}"
@@ -120,8 +125,8 @@ class Correction:
                 before = self._format_value(self.before, formats)
                 after = self._format_value(self.after, formats)
                 texts = select_compared_texts(self.kind, self.before, self.after)
-                return Change(self.label, before, after, self.path, texts)
-        return Change(self.label, before="", after=text, path=self.path)
+                return Change(self.label, before, after, self.path, texts, row_key)
+        return Change(self.label, before="", after=text, path=self.path, row_key=row_key)
 
     def _format_value(self, value: Any, formats: Formats) -> str:
         if self.is_cell:

@@ -17,6 +17,7 @@ from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import CANONICAL, FieldType, Formats, rendering, resolve_schema_type
 from airflow_handoff.hitl.fields.base import to_text
 from airflow_handoff.hitl.fields.columns import fit_to_column
+from airflow_handoff.hitl.fields.temporal import Date, DateTime
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.presentation.text import reveal_invisible
 from airflow_handoff.hitl.question import REJECT, Answer, FormField
@@ -60,6 +61,11 @@ class Patch:
         """Return the values of those fields that *form* has."""
         values = {CHANGES: dict(self.changes), EXCLUDED: dict(self.excluded)}
         return {name: value for name, value in values.items() if name in form}
+
+    def drop_excluded_corrections(self) -> Patch:
+        """Return it without the corrections of excluded rows, which apply only after an inclusion."""
+        changes = {key: cells for key, cells in self.changes.items() if key not in self.excluded}
+        return Patch(changes, self.excluded)
 
 
 def index_rows(rows: Sequence[Row], columns: Sequence[str]) -> dict[str, Row]:
@@ -145,6 +151,12 @@ class TableReview:
         if is_calculated and key in self.released:
             return self.released[key]
         return {**self.proposed[key], **(cells or {})}
+
+    def get_shown_row(self, key: str, patch: Patch) -> Row:
+        """Like :meth:`get_patched_row`, but an excluded row is passed on without its corrections."""
+        if key in patch.excluded and key in self.proposed:
+            return self.proposed[key]
+        return self.get_patched_row(key, patch)
 
     def find_masked_corrections(self, patch: Patch) -> dict[str, Row]:
         """Return the cells of the request's *patch* that the task has masked in the released rows."""
@@ -277,6 +289,11 @@ class TableReview:
                 action: Action = "excluded" if key in new.excluded else "restored"
                 yield self._build_correction(action, key, None, old.excluded.get(key), new.excluded.get(key))
 
+    def compare_outcomes(self, old: Patch, new: Patch) -> Iterator[Correction]:
+        """Like :meth:`compare_patches`, but only with what reaches the next task."""
+        changes = self.compare_patches(old.drop_excluded_corrections(), new)
+        return (change for change in changes if change.column is None or change.key not in new.excluded)
+
     def find_calculated_cells(self) -> Iterator[Correction]:
         """Yield the released cells that differ from the proposal with the patch. The model has set them."""
         before = self.before or {}
@@ -339,6 +356,23 @@ class TableReview:
     def format_row_label(self, key: str) -> str:
         """Return how messages refer to a row."""
         return reveal_invisible(key) if self.table.key else f"Row {key}"
+
+    def format_row_name(self, key: str, formats: Formats) -> str:
+        """Return how a page refers to a row: by all its key columns, as their cells show them."""
+        names = self.table.key_columns
+        if row := self.proposed.get(key) or (self.before or {}).get(key):
+            texts = [self.format_cell(name, row[name], formats) for name in names]
+            return KEY_SEPARATOR.join(texts) or self.format_row_label(key)
+        # The row is from an earlier draft, and its key has dates in ISO 8601.
+        parts = key.split(KEY_SEPARATOR)
+        if len(parts) != len(names) or not self.columns.keys() >= set(names):
+            return self.format_row_label(key)
+        return KEY_SEPARATOR.join(
+            self.format_cell(name, part, formats)
+            if isinstance(self.columns[name], Date | DateTime)
+            else reveal_invisible(part)
+            for name, part in zip(names, parts, strict=True)
+        )
 
 
 def _are_stored_cells(cells: Row | None, stored_cells: Row | None) -> bool:

@@ -29,13 +29,14 @@ from airflow_handoff.server.pages import failures, forms, link, out_of_office, p
 from airflow_handoff.server.pages.html import (
     SecurityHeaders,
     build_file_url,
+    build_page_query,
     build_page_url,
     get_base_path,
     join_query,
     render_page,
 )
 from airflow_handoff.server.pages.inbox import export, history, lists, one_by_one
-from airflow_handoff.server.pages.inbox.list_query import read_position
+from airflow_handoff.server.pages.inbox.list_query import ListQuery, read_position
 from airflow_handoff.server.pages.localization import read_browser_formats
 from airflow_handoff.server.pages.request import changes, downloads, media, receipt, view
 from airflow_handoff.server.pages.unsent import browser_storage, form_input
@@ -106,12 +107,19 @@ def _render_request_page(
     page |= view.build_account_content(page, user)
     page["is_answered"] = is_answered
     if is_answered and not (page.get("notice") or {}).get("back"):
-        page["follow"] = progress.build_follow_links(request, user, page.get("notice"), position)
+        page["follow"] = progress.build_follow_links(
+            request, user, page.get("notice"), read_position(request)
+        )
+    page["inbox_url"] = f"{get_base_path(request)}/inbox"
     if "form" in page and not page["read_only"]:
         page["poll_url"] = changes.build_poll_url(request, stored_request)
         is_awaited = page["disabled"].is_awaited and not receipt.has_latest_answer(stored_request, user)
         if is_awaited and _is_opened_by_user(request):
             page["is_taken"] = Reviewer(user).reserve_request(stored_request)
+            leave_url = f"{get_base_path(request)}/leave?{build_page_query(stored_request.record)}"
+            page["inbox_url"] = leave_url
+            if navigation:
+                page["navigation"] = navigation._replace(back=join_query(leave_url, position))
     return render_page(
         request,
         view.choose_template(page),
@@ -141,6 +149,15 @@ async def answer_page(request: Request, task_key: TaskKeyParam, user: User, sent
     return await run_in_threadpool(
         _render_request_page, request, stored_request, user, notice=notice, has_run_changed=has_run_changed
     )
+
+
+@router.get("/leave")
+def leave_request(request: Request, task_key: TaskKeyParam, user: User) -> Response:
+    """End the user's reservation of a request, and return to the list from which they came."""
+    record = records.read_request(*task_key)
+    if record is not None and record.row is not None:
+        Reviewer(user).release_request(StoredRequest.from_record_ignoring_errors(record))
+    return RedirectResponse(one_by_one.build_list_url(request, read_position(request) or ListQuery()), 303)
 
 
 @router.get("/changes")
@@ -360,8 +377,8 @@ def _handle_api_error(request: Request, error: Any) -> Response:
 
 def _offer_login(request: Request, form_data: forms.FormData) -> Response:
     """Keep the input of a user whose login has expired. Returning to the request sends no answer."""
-    # The pages' script adds "submission" if it has stored the changes. It never stores a comment.
-    is_stored = bool(form_data.get("submission")) and not form_data.get("comment")
+    # The pages' script adds "submission" if it has stored all changes.
+    is_stored = bool(form_data.get("submission"))
     buttons = ("go", "add", "download", "option", "confirmed")
     fields = [(name, text) for name, text in form_data.multi_items() if name not in buttons]
     url = f"{get_base_path(request)}/answer?{request.url.query}"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 from urllib.parse import urlencode
 
@@ -12,14 +13,15 @@ from fastapi.routing import APIRouter
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import records
-from airflow_handoff._store.inbox import RequestFilters, RequestKey
+from airflow_handoff._store.inbox import RequestKey
 from airflow_handoff._text import shorten_text
 from airflow_handoff.hitl.delivery import links
 from airflow_handoff.server.caller import User
 from airflow_handoff.server.pages.html import build_page_url, get_base_path, join_query
 from airflow_handoff.server.pages.inbox.list_query import ListQuery, read_position
 from airflow_handoff.server.pages.inbox.one_by_one import build_list_url
-from airflow_handoff.server.services.lists import inbox, next_request
+from airflow_handoff.server.services.lists import inbox
+from airflow_handoff.server.services.lists.next_request import RequestQueue
 from airflow_handoff.server.services.request import StoredRequest
 
 if TYPE_CHECKING:
@@ -37,47 +39,53 @@ class FollowLinks(NamedTuple):
     :param progress_url: The URL that the page polls.
     :param next_url: The URL that reserves and opens the next request.
     :param run_path: The run in the Airflow UI, if the user may read it.
+    :param is_filtered: Whether the user's list can exclude the next request.
     """
 
     progress_url: str
     next_url: str
     run_path: str | None
+    is_filtered: bool
 
 
 def build_follow_links(
-    request: Request, user: BaseUser, notice: Mapping[str, Any] | None, position: str | None
+    request: Request, user: BaseUser, notice: Mapping[str, Any] | None, position: ListQuery | None
 ) -> FollowLinks | None:
     """Return the links for the run that a confirmation names, if any. Blocks on the database.
 
-    :param position: The query of the list from which the user came.
+    :param position: The list from which the user came.
     """
     if not (notice and notice.get("run")):
         return None
     dag_id, run_id = notice["run"]
-    query = join_query(urlencode({"dag_id": dag_id, "run_id": run_id}), position)
+    position_query = position.encode_position() if position else None
+    query = join_query(urlencode({"dag_id": dag_id, "run_id": run_id}), position_query)
     run_path = None
     if apiserver.may_access(user, "GET", "RUN", dag_id):
         run_path = links.build_run_path(dag_id, run_id)
     path = f"{get_base_path(request)}/progress"
-    return FollowLinks(f"{path}?{query}", f"{path}/next?{query}", run_path)
+    return FollowLinks(
+        f"{path}?{query}", f"{path}/next?{query}", run_path, bool(position and position.is_filtered)
+    )
 
 
 def reserve_next_request(
     user: BaseUser, dag_id: str, run_id: str, position: ListQuery | None
 ) -> StoredRequest | None:
     """Reserve a run's oldest request that waits for the user and is free. Blocks on the database."""
-    keys = _put_seen_last(_list_awaiting_keys(user, dag_id, run_id), position)
-    return next_request.reserve_first_free(user, keys, is_personal=True)
+    return _build_queue(user, dag_id, run_id, position or ListQuery()).reserve_first_free()
 
 
-def _list_awaiting_keys(user: BaseUser, dag_id: str, run_id: str) -> inbox.ListedKeys:
-    """List a run's requests that wait for the user."""
-    return inbox.list_keys(user, "mine", RequestFilters(dag_ids=[dag_id], run_id=run_id), "oldest")
+def _build_queue(user: BaseUser, dag_id: str, run_id: str, position: ListQuery) -> RequestQueue:
+    """Return a run's requests that wait for the user, within the filters of their list."""
+    filters = replace(position.filters, dag_ids=[dag_id], run_id=run_id)
+    view = position.view if position.view in inbox.PERSONAL_VIEWS else "mine"
+    keys = inbox.list_keys(user, view, filters, "oldest")
+    return RequestQueue(user, _put_seen_last(keys, position), includes_filled=bool(position.filled))
 
 
-def _put_seen_last(keys: inbox.ListedKeys, position: ListQuery | None) -> Iterator[RequestKey]:
+def _put_seen_last(keys: inbox.ListedKeys, position: ListQuery) -> Iterator[RequestKey]:
     """Yield the requests that the user has left for later after the others."""
-    position = position or ListQuery()
     yield from (key for key in keys if not position.has_seen(key.ti_id))
     yield from (key for key in keys if position.has_seen(key.ti_id))
 
@@ -108,11 +116,11 @@ def _build_request_url(request: Request, stored_request: StoredRequest, position
 def report_progress(request: Request, dag_id: _Identifier, run_id: _Identifier, user: User) -> Response:
     """Return the user's next request of a run without reserving it, or else why there is none."""
     position = read_position(request)
-    keys = _list_awaiting_keys(user, dag_id, run_id)
-    if waiting := next_request.find_first_free(user, _put_seen_last(keys, position)):
+    queue = _build_queue(user, dag_id, run_id, position or ListQuery())
+    if waiting := queue.find_first_free():
         url = _build_request_url(request, waiting, position)
         return JSONResponse({"next": {"url": url, "subject": shorten_text(waiting.question.subject, 120)}})
-    if any(keys):
+    if queue.taken_count:
         return JSONResponse({"taken": "Colleagues opened your other requests of this run recently."})
     runs = records.read_runs(run_id, dag_id)
     ending = _ENDINGS.get(runs[0].state) if runs else None

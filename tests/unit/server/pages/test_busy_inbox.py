@@ -78,7 +78,8 @@ async def test_reviewing_one_by_one_announces_another_run(api):
     page = await answer_page(api, await open_url(api, link))
     assert page.url.params["run_id"] == "b"
     assert "You are now in another run" in page.text
-    assert "review" not in re.search('href="([^"]+)">Back to requests', page.text)[1]
+    inbox = await open_url(api, re.search('href="([^"]+)">Back to requests', page.text)[1])
+    assert "review" not in inbox.url.params
 
 
 async def test_another_run_with_another_subject_needs_no_warning(api, dag_id):

@@ -26,7 +26,7 @@ from airflow_handoff._store.records import TaskKey
 from airflow_handoff._text import decode_unpadded_base64
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.policy import needed_approvals
-from airflow_handoff.hitl.question import COMMENT, REJECT
+from airflow_handoff.hitl.question import APPROVE, COMMENT, REJECT
 from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
@@ -116,8 +116,20 @@ class SelectedRequest(NamedTuple):
 _SELECTION_ADAPTER = TypeAdapter(SelectedRequest)
 
 
+def describe_comment_rule(request: StoredRequest) -> str:
+    """Return a sentence about the answers that need a comment, if there are any."""
+    if _requires_comment(request, APPROVE):
+        return "An answer requires a comment."
+    return "Reject requires a comment." if _requires_comment(request, REJECT) else ""
+
+
+def _requires_comment(request: StoredRequest, option: str) -> bool:
+    rule = request.state.policy.comment if request.state and request.state.policy else None
+    return rule == "required" or (rule == "required_on_reject" and option == REJECT)
+
+
 def _find_review_reasons(
-    requests: Mapping[str, StoredRequest], user: BaseUser, option: str
+    requests: Mapping[str, StoredRequest], user: BaseUser, option: str, comment: str
 ) -> dict[str, str]:
     """Return why each request must be answered on its page, or an empty string. Blocks on the database."""
     reader = to_respondent(user)
@@ -125,7 +137,9 @@ def _find_review_reasons(
     for (key, request), description in zip(
         requests.items(), read_descriptions(list(requests.values())), strict=True
     ):
-        reasons[key] = description.find_review_reason(reader, option)
+        reasons[key] = description.find_review_reason(reader)
+        if not (reasons[key] or comment) and _requires_comment(request, option):
+            reasons[key] = "requires a comment"
         if reasons[key] or description.ending:
             continue
         # A list omits these facts, because they take several queries for each request.
@@ -133,7 +147,7 @@ def _find_review_reasons(
             has_blocked_work=Outlook(request, user).has_blocked_work,
             has_earlier_values=stages.has_earlier_values(request, user),
         )
-        reasons[key] = replace(description, circumstances=circumstances).find_review_reason(reader, option)
+        reasons[key] = replace(description, circumstances=circumstances).find_review_reason(reader)
     return reasons
 
 
@@ -227,7 +241,7 @@ async def answer_selected_requests(
         for name in request.question.options
     ]
     option = forms.read_options(form_data, offered)[-1]
-    review_reasons = await run_in_threadpool(_find_review_reasons, permitted_requests, user, option)
+    review_reasons = await run_in_threadpool(_find_review_reasons, permitted_requests, user, option, comment)
     service = AnswerService.from_settings()
     semaphore = asyncio.Semaphore(_CONCURRENCY)
 

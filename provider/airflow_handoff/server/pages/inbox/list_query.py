@@ -47,6 +47,8 @@ class ListQuery:
     pending: int = 0
     #: During "Review one by one", 1 lets an answer lead to the request of another run.
     review: int = 0
+    #: During "Review one by one", 1 also leads to the requests that the user's group has already approved.
+    filled: int = 0
     #: The short IDs of the requests that the user has moved past, without separators.
     seen: str = ""
     #: The number of requests that the list had when the user opened one, such as ``12`` or ``100+``.
@@ -76,6 +78,11 @@ class ListQuery:
         )
 
     @property
+    def is_filtered(self) -> bool:
+        """Whether the list can lack a later request of a run that waits for the user."""
+        return bool(self.text or self.assignee) or self.view == "votes"
+
+    @property
     def offset(self) -> int:
         """The number of requests before this page."""
         return (self.page - 1) * self.per_page
@@ -90,7 +97,7 @@ class ListQuery:
 
     def encode_first_page(self) -> str:
         """Return the query of the list to which a request page leads back."""
-        return self.encode(per_page=ListQuery.per_page, page=1, review=0, seen="", left="")
+        return self.encode(per_page=ListQuery.per_page, page=1, review=0, filled=0, seen="", left="")
 
     def encode_position(self, **overrides: Any) -> str:
         """Return the query parameter of :func:`read_position`. In it, each ``page`` is one request."""
@@ -143,7 +150,7 @@ def parse_list_query(query: QueryParams, **overrides: Any) -> ListQuery:
             or (name in _PATTERNS and _PATTERNS[name].fullmatch(value))
         ):
             values[name] = value
-        elif name in ("pending", "review") and value == "1":
+        elif name in ("pending", "review", "filled") and value == "1":
             values[name] = 1
         elif name in ("page", "per_page") and value.isascii() and value.isdecimal() and len(value) < 7:
             maximum = 200 if name == "per_page" else 10**6

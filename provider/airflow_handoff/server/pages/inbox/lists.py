@@ -37,6 +37,7 @@ from airflow_handoff.server.pages.inbox.list_query import ORDERS, ListQuery, par
 from airflow_handoff.server.pages.localization import read_browser_formats
 from airflow_handoff.server.pages.request.retry import Retry
 from airflow_handoff.server.pages.task_facts import describe_task_result, read_requester_names
+from airflow_handoff.server.pages.unsent.unsent_input import read_unsent_input
 from airflow_handoff.server.services.answers.validation import find_restriction
 from airflow_handoff.server.services.audit import history
 from airflow_handoff.server.services.descriptions import read_descriptions
@@ -81,7 +82,7 @@ def show_inbox(request: Request, user: User, sent: str = "", results: str = "", 
     query = parse_list_query(request.query_params)
     summary = forms.read_signed_value(results, _get_batch_audience(user)) if results else None
     notice = forms.read_notice(sent, user)
-    follow = progress.build_follow_links(request, user, notice, query.encode_position(page=1))
+    follow = progress.build_follow_links(request, user, notice, replace(query, page=1))
     batch_summary = summary and batch.BatchSummary(*summary)
     remainder = one_by_one.read_remainder(rest, user)
     return _render_list(
@@ -281,6 +282,7 @@ def _build_selection_fields(
     return {
         "selection": batch.encode_selection(request),
         "needs_review": reason,
+        "comment_note": "" if reason else batch.describe_comment_rule(request),
         "rejection_note": "" if reason else describe_plain_rejection(request.state),
         "body": "" if reason else render_markdown(request.render_body_and_result(formats)),
         "denied": restriction.reason if is_denied else "",
@@ -292,6 +294,7 @@ async def answer_many(request: Request, user: User, airflow: Client) -> Response
     """Answer the selected requests, then redirect so that a reload does not submit them again."""
     form_data = await forms.read_form_data(request)
     query = parse_list_query(request.query_params)
+    forms.keep_genuine_form(request, form_data, _get_batch_audience(user))
     forms.verify_csrf_token(form_data, _get_batch_audience(user))
     results = await batch.answer_selected_requests(
         form_data,
@@ -310,6 +313,9 @@ async def answer_many(request: Request, user: User, airflow: Client) -> Response
     url = f"{get_base_path(request)}/inbox?{query.encode()}"
     signed_summary = forms.sign_value(summary, _get_batch_audience(user))
     delayed_values = [checkbox_value for checkbox_value, result in results.items() if result.is_delayed]
+    unsent = read_unsent_input(form_data) if summary.errors or summary.skipped else None
+    if unsent and not delayed_values:  # A comment is too long for the URL of a redirect.
+        return await run_in_threadpool(_render_list, request, user, query, results=summary, unsent=unsent)
     if not delayed_values:
         return RedirectResponse(f"{url}&results={signed_summary}", 303)
     fields = [(name, form_data.get(name, "")) for name in ("mark", "option", "comment")]

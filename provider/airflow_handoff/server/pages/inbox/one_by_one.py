@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from itertools import chain, islice
 from typing import TYPE_CHECKING, NamedTuple
@@ -11,11 +12,13 @@ from fastapi import Request, Response
 from fastapi.routing import APIRouter
 from starlette.responses import RedirectResponse
 
+from airflow_handoff._store.inbox import RequestKey
 from airflow_handoff.server.caller import User
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.html import build_page_url, get_base_path, join_query
 from airflow_handoff.server.pages.inbox.list_query import ListQuery, read_position
-from airflow_handoff.server.services.lists import inbox, next_request
+from airflow_handoff.server.services.lists import inbox
+from airflow_handoff.server.services.lists.next_request import RequestQueue
 from airflow_handoff.server.services.request import StoredRequest
 
 if TYPE_CHECKING:
@@ -43,10 +46,12 @@ class Remainder(NamedTuple):
 
     :param taken: How many of them colleagues have reserved.
     :param seen: How many of them the user has moved past.
+    :param filled: How many of them do not need the user's approval, because their group has approved.
     """
 
     taken: int
     seen: int
+    filled: int = 0
 
 
 @router.get("/next")
@@ -54,14 +59,10 @@ def show_next(request: Request, user: User, sent: str = "") -> Response:
     """Reserve the user's next request of a list and redirect to it, or to the list if there is none."""
     position = read_position(request) or ListQuery()
     notice_query = urlencode({"sent": sent}) if sent else ""
-    start = position.page - 1
     listed = inbox.list_keys(user, position.view, position.filters, position.order)
     position = position.forget_unlisted(listed.candidates)
-    # The requests before the one at which the user has started come last.
-    ordered_keys = chain(islice(listed, start, None), islice(listed, start))
-    unseen_keys = (key for key in ordered_keys if not position.has_seen(key.ti_id))
-    is_personal = position.view in inbox.PERSONAL_VIEWS
-    chosen = next_request.reserve_first_free(user, unseen_keys, is_personal=is_personal)
+    queue = _build_queue(user, listed, position)
+    chosen = queue.reserve_first_free()
     if chosen is not None:
         position = position.count_left(listed.count_requests())
         url = join_query(build_page_url(request, chosen.record), position.encode_position(), notice_query)
@@ -69,9 +70,27 @@ def show_next(request: Request, user: User, sent: str = "") -> Response:
     remainder_query = ""
     if keys := list(listed):
         seen_count = sum(position.has_seen(key.ti_id) for key in keys)
-        remainder = Remainder(taken=len(keys) - seen_count, seen=seen_count)
+        remainder = Remainder(len(keys) - seen_count - queue.filled_count, seen_count, queue.filled_count)
         remainder_query = f"rest={forms.sign_value(remainder, _get_audience(user))}"
     return RedirectResponse(join_query(build_list_url(request, position), remainder_query, notice_query), 303)
+
+
+def _build_queue(user: BaseUser, listed: inbox.ListedKeys, position: ListQuery) -> RequestQueue:
+    """Return the requests of a list that the user has not moved past."""
+    start = position.page - 1
+    # The requests before the one at which the user has started come last.
+    keys = _drop_seen(chain(islice(listed, start, None), islice(listed, start)), position)
+    includes_filled = bool(position.filled)
+    if position.view in inbox.PERSONAL_VIEWS:
+        return RequestQueue(user, keys, includes_filled=includes_filled)
+    own_keys: Iterable[RequestKey] = ()
+    if position.review:  # Otherwise the user is only browsing the list.
+        own_keys = _drop_seen(inbox.list_keys(user, "mine", position.filters, position.order), position)
+    return RequestQueue(user, own_keys, keys, includes_filled=includes_filled)
+
+
+def _drop_seen(keys: Iterable[RequestKey], position: ListQuery) -> Iterator[RequestKey]:
+    return (key for key in keys if not position.has_seen(key.ti_id))
 
 
 def read_remainder(parameter: str, user: BaseUser) -> Remainder | None:

@@ -8,11 +8,13 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from airflow_handoff._store.records import RequestRecord
+from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.presentation.field_changes import BEFORE_FILE_NAME
 from airflow_handoff.hitl.presentation.prose import Prose, describe_whitespace
 from airflow_handoff.hitl.presentation.text import reveal_invisible
 from airflow_handoff.hitl.presentation.unified_diff import DIFF_FILE_NAME, parse_hunks
+from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages.request import media
 from airflow_handoff.server.services import request_files
@@ -23,6 +25,7 @@ _MAX_TEXT_CHARS = 40_000
 _MAX_COMPARED_CHARS = 400_000
 #: Formats whose source would tell an approver nothing.
 _DOCUMENT_START = re.compile(r"\s*(<\?xml[^>]*>\s*)?<(!doctype|html|svg)", re.IGNORECASE)
+_BINARY_BYTE = re.compile(rb"[\x00-\x08\x0e-\x19]")
 _DIFF_CSS_CLASSES = {"+": "added", "-": "removed", "@": "soft"}
 
 
@@ -31,6 +34,7 @@ class Preview(NamedTuple):
 
     :param position: Its index among the request's attachments.
     :param is_unavailable: Whether its store does not work at the moment.
+    :param has_other_encoding: Whether it looks like text, but is not UTF-8.
     :param viewer: ``image``, ``pdf``, ``audio`` or ``video``, if the browser displays it.
     :param lines: The first lines of a text, each with its CSS class. Prose is one item.
     :param whitespace: The note on unusual whitespace in prose.
@@ -42,6 +46,7 @@ class Preview(NamedTuple):
     position: int
     is_missing: bool = False
     is_unavailable: bool = False
+    has_other_encoding: bool = False
     viewer: str = ""
     lines: Sequence[tuple[str, str]] = ()
     is_partial: bool = False
@@ -60,6 +65,36 @@ class PlacedFiles(NamedTuple):
 
     in_pane: Sequence[Preview]
     listed: Sequence[Preview]
+
+
+class FileProblem(NamedTuple):
+    """Why only a rejection would be accepted.
+
+    :param is_temporary: Whether the files may be readable again later.
+    """
+
+    text: str
+    is_temporary: bool
+
+
+def find_file_problem(
+    previews: Sequence[Preview], options: Sequence[str], *, lacks_rows: bool
+) -> FileProblem | None:
+    """Return what to say beside the buttons if the table or an attachment cannot be read."""
+    action = "approved" if APPROVE in options else "answered"
+    missing_names = [f"“{preview.name}”" for preview in previews if preview.is_missing]
+    if lacks_rows:
+        missing_names.append("its table")
+    if missing_names:
+        verb = "is" if len(missing_names) == 1 else "are"
+        remedy = "Reject it, or clear its task" if REJECT in options else "Clear its task"
+        cause = f"{join_with_and(missing_names)} {verb} no longer stored"
+        text = f"This request cannot be {action}, because {cause}. {remedy} to ask again."
+        return FileProblem(text, is_temporary=False)
+    if any(preview.is_unavailable for preview in previews):
+        text = f"This request cannot be {action} now, because the storage for its attachments is unavailable."
+        return FileProblem(text, is_temporary=True)
+    return None
 
 
 def build_previews(
@@ -135,11 +170,16 @@ def _add_prose_preview(preview: Preview, text: str) -> Preview:
 
 def _add_text_preview(preview: Preview, data: bytes) -> Preview:
     name = preview.file.name.lower()
+    if name.endswith((".svg", ".html", ".htm")):
+        return preview
+    has_text_name = name.endswith((".txt", ".csv"))
     try:
         text = data.decode(_detect_encoding(data))
     except ValueError:
-        return preview
-    if not text or "\0" in text or _DOCUMENT_START.match(text) or name.endswith((".svg", ".html", ".htm")):
+        return preview._replace(has_other_encoding=has_text_name or not _BINARY_BYTE.search(data))
+    if "\0" in text:  # UTF-16 without a byte order mark can be valid UTF-8.
+        return preview._replace(has_other_encoding=has_text_name)
+    if not text or _DOCUMENT_START.match(text):
         return preview
     if name.endswith(".txt"):
         return _add_prose_preview(preview, text)

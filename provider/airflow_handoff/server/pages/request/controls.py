@@ -31,6 +31,7 @@ from airflow_handoff.hitl.presentation.text import reveal_invisible, truncate_at
 from airflow_handoff.hitl.presentation.text_changes import MAX_SHORT_CHARS
 from airflow_handoff.hitl.question import COMMENT, MAX_INPUT_BYTES, FormField
 from airflow_handoff.hitl.values import find_input_errors
+from airflow_handoff.server.pages.request.notation import Notation
 
 #: A list that is too large to be an answer is edited as JSON, unless it has at most this many rows.
 _MAX_OVERSIZED_ROWS = 200
@@ -52,7 +53,7 @@ class Control:
     :param original: The current value, or ``UNSET``.
     :param required: Whether the value must be present in its parent.
     :param texts: The content of the control, as a browser submits it.
-    :param is_secret: Whether messages must not repeat the content. See ``drafts/passwords.py``.
+    :param is_secret: Whether messages must not repeat the content. See ``unsent/passwords.py``.
     """
 
     id: str
@@ -186,7 +187,9 @@ class Control:
     @property
     def masked_texts(self) -> list[str]:
         """The content for a message."""
-        return [MASK] if self.is_secret else self.texts
+        if self.is_secret:
+            return [MASK]
+        return Notation.from_type(self.kind).format_texts(self.texts, self.formats)
 
     @property
     def touched(self) -> bool:
@@ -650,6 +653,13 @@ class Form:
     def to_form_fields(self) -> list[tuple[str, str]]:
         """Return the names and values that a browser would submit."""
         return [name_and_value for part in self.walk() for name_and_value in part.iter_inputs()]
+
+    def group_texts_by_name(self) -> dict[str, list[str]]:
+        """Like :meth:`to_form_fields`, with all values of each name."""
+        texts_by_name: dict[str, list[str]] = {}
+        for name, text in self.to_form_fields():
+            texts_by_name.setdefault(name, []).append(text)
+        return texts_by_name
 
     def describe_edits(self) -> list[str]:
         """Describe what the user has changed."""

@@ -49,6 +49,7 @@ from airflow_handoff.server.pages.unsent.form_input import (
     FormInput,
     collect_unsent_input,
 )
+from airflow_handoff.server.pages.unsent.kept_input import KeptInput, build_restore_notice
 from airflow_handoff.server.pages.unsent.table_draft import UnsentEdits
 from airflow_handoff.server.pages.unsent.unsent_input import sign_inputs
 from airflow_handoff.server.services.answers import withdrawal
@@ -133,6 +134,9 @@ def build_page(
         if request.state and request.state.policy and request.state.policy.max_rounds > 1:
             page |= rounds.build_content(Viewer(user).check_access(request), formats)
         page |= _build_input_content(page, user, formats, form_data, error)
+        page["file_problem"] = attachments.find_file_problem(
+            page["attachments"], request.question.options, lacks_rows=page["lacks_rows"]
+        )
         page["masked_fields"] = content.list_secret_fields(request) if page["read_only"] else []
         can_continue = not (page["read_only"] or request.is_dag_paused)
         page["next_steps"] = _describe_next_steps(request, outlook) if can_continue else []
@@ -145,6 +149,7 @@ def build_page(
         page["receipt"] = receipt.build_receipt(
             request, page["status"], user, rows, grid.formats, is_counting=is_counting
         )
+        page["timeline"] = corrections.name_timeline_rows(page["timeline"], grid.review, grid.formats)
         page["comments"] = [entry for entry in page["timeline"] if entry.comment and not entry.is_invalid]
     return page
 
@@ -409,13 +414,13 @@ def _build_input_content(
     else:
         user_input = FormInput.from_request(request, formats, shows_typed_secrets=can_answer)
         section = _restore_refused_answer(request, user, user_input)
-    section.setdefault("comment", user_input.form_data.get("comment", ""))
+    section.setdefault("comment", user_input.comment)
     section["inputs"] = sign_inputs(user_input.form) if can_answer else ""
     section["unsent"] = user_input.collect_lost_input(can_answer=can_answer)
     if not user_input.is_current:
         section["retry"] = None  # After a correction, the user must confirm again.
-    elif form_data:
-        section["chosen"] = user_input.options
+    if user_input.selected_options is not None:
+        section["chosen"] = user_input.selected_options
     section |= {
         "form": user_input.form,
         "formats": user_input.form.formats,
@@ -423,7 +428,7 @@ def _build_input_content(
     }
     section |= corrections.describe_pending_corrections(user_input, to_respondent(user))
     section["lacks_rows"] = bool(request.state and request.state.table and user_input.table is None)
-    section["is_unsent"] = bool(user_input.draft or user_input.form.describe_edits())
+    section["is_unsent"] = user_input.has_edits
     if user_input.needs_summary and user_input.is_kept and user_input.is_valid:
         section |= {
             "summary": summary.build_summary(user_input, to_respondent(user)),
@@ -432,11 +437,16 @@ def _build_input_content(
     elif user_input.table:
         section["grid"] = _build_grid(page | section, user_input, user_input.table)
         section = _build_filter_error_notice(section["grid"]) | section
-    if not page["read_only"] and (browser_draft := user_input.to_browser_draft(owner)):
-        section["saved"] = browser_draft.model_dump()
+    if can_answer:
+        kept_input = KeptInput(user_input)
+        default_options = None if page["pick"] == "buttons" else page["defaults"]
+        section["saved"] = kept_input.build_draft(owner, section["inputs"], default_options).model_dump()
+        section["secret_inputs"] = kept_input.list_secret_inputs()
         section["submission"] = form_data.get("submission", "") if form_data else ""
         section["offers_restore"] = not form_data
-    section["draft"] = user_input.draft.to_signed_text() if user_input.table else ""
+    if user_input.review is not None:
+        user_input.draft.record_labels(user_input.review, user_input.form.formats)
+        section["draft"] = user_input.draft.to_signed_text()
     return section
 
 
@@ -454,7 +464,7 @@ def _restore_browser_draft(
         return FormInput.from_request(request, formats, shows_typed_secrets=can_answer), {
             "notice": {"kind": "bad", "title": error.detail}
         }
-    return user_input, actions.build_restore_notice(user_input)
+    return user_input, build_restore_notice(user_input)
 
 
 def _build_grid(page: dict[str, Any], user_input: FormInput, table: index.TableIndex) -> Grid:
@@ -503,7 +513,7 @@ def _build_change_notice(user_input: FormInput) -> dict[str, Any]:
     text = f"{user_input.describe_repeated_exclusions()} Review it again.".lstrip()
     if user_input.form.fields and not user_input.is_kept:
         text += " The form has the new values, without your edits."
-    elif user_input.draft or user_input.form.describe_edits():
+    elif user_input.has_edits:
         kept_changes = "other changes" if user_input.conflicts else "changes"
         text += f" Your {kept_changes} were kept."
     lines = [(line, "") for line in user_input.conflicts]

@@ -100,6 +100,9 @@
     document.querySelector("#replaced-changes").hidden = !entry?.isLossy;
   }
 
+  // A value of null stands for a secret that was entered, but is not stored.
+  const hasSecrets = (saved) => [saved.fields, ...Object.values(saved.cells)].flatMap(Object.values).includes(null);
+
   // The attribute data-kept tells handoff.js that leaving the page loses nothing.
   function store(form, saved) {
     delete form.dataset.kept;
@@ -107,13 +110,20 @@
     const merged = entry ? merge(readBase(saved.owner) ?? entry.saved, saved, entry.saved) : { saved };
     write(merged.saved, Boolean(merged.isLossy || entry?.isLossy));
     writeBase(saved);
-    form.dataset.kept = "";
+    if (!hasSecrets(saved)) form.dataset.kept = "";
     reportOtherTabs(saved);
   }
 
-  function record(form, { saved, keys, columns, reasons, initialReasons }, control) {
+  // Only the server can tell whether a name is sensitive, and it has checked the names that it rendered.
+  function hasNewJsonNames({ value, defaultValue = value }) {
+    const names = /^\s*[{[]/.test(value) ? value.match(/"[^"]+"\s*:/g) : null;
+    return Boolean(names?.some((name) => !defaultValue.includes(name)));
+  }
+
+  function record(form, { saved, keys, columns, reasons, initialReasons, secrets }, control) {
     if (control.validity.badInput) return; // A partly entered date would read as empty.
-    const texts = new FormData(form).getAll(control.name);
+    const mayBeSecret = secrets.includes(control.name) || (control.name !== "comment" && hasNewJsonNames(control));
+    const texts = mayBeSecret ? null : new FormData(form).getAll(control.name);
     const [kind, line, column] = control.name.split("-");
     const key = keys[line];
     if (kind === "c") {
@@ -127,7 +137,7 @@
       else saved.included.push(key);
     } else if (kind === "why") {
       for (const excluded of [reasons[control.name]].flat()) saved.excluded[excluded] = control.value;
-    } else if (kind === "field") {
+    } else if (["field", "comment", "option"].includes(kind)) {
       saved.fields[control.name] = texts;
     } else {
       return;

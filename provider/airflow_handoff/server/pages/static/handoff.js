@@ -116,7 +116,7 @@
   function watchChanges(form) {
     let unsent = "unsent" in form.dataset;
     let submitted = false;
-    const isAtRisk = () => (unsent && !("kept" in form.dataset)) || Boolean(form.elements.comment?.value);
+    const isAtRisk = () => (unsent || Boolean(form.elements.comment?.value)) && !("kept" in form.dataset);
     form.addEventListener("input", ({ target }) => {
       const cell = target.closest(".grid td");
       if (cell || target.name.startsWith("field-")) unsent = true;
@@ -131,8 +131,11 @@
       const cell = event.target.matches("input, [data-single-line]") && event.target.closest(".grid td");
       if (!isPlainEnter(event) || !cell) return;
       event.preventDefault();
-      const row = cell.parentElement[event.shiftKey ? "previousElementSibling" : "nextElementSibling"];
-      row?.cells[cell.cellIndex].querySelector("input, select, textarea")?.focus();
+      const direction = event.shiftKey ? "previousElementSibling" : "nextElementSibling";
+      // An excluded row hides its controls.
+      for (let row = cell.parentElement[direction]; row && document.activeElement === event.target; row = row[direction]) {
+        row.cells[cell.cellIndex].querySelector("input, select, textarea")?.focus();
+      }
     });
     addEventListener("submit", (event) => { submitted = !event.defaultPrevented; });
     const warn = (event) => {
@@ -163,14 +166,14 @@
 
   // Without storage, the Back button discards changes. Airflow's frame cannot warn before, so say it afterwards.
   function warnAfterGoingBack() {
-    const cell = document.querySelector("#answer .grid td :is(input, select, textarea)");
-    if (!cell || "kept" in cell.form.dataset) return;
+    const control = document.querySelector("#answer[data-draft] :is([name^=field-], .grid td [name])");
+    if (!control || "kept" in control.form.dataset) return;
     if (performance.getEntriesByType("navigation")[0]?.type !== "back_forward") return;
     const notice = Object.assign(document.createElement("p"), {
       className: "notice warning",
       role: "alert",
       tabIndex: -1,
-      textContent: "The browser reloaded this table. If you had unsent changes, enter them again before you answer.",
+      textContent: "The browser reloaded this page. If you had unsent changes, enter them again before you answer.",
     });
     document.querySelector("main").prepend(notice);
     history.scrollRestoration = "manual";
@@ -184,13 +187,32 @@
 
   function enableSelectAll(toggle) {
     const boxes = all("input[name=request]:enabled");
-    toggle.hidden = false;
+    toggle.closest("label").hidden = false;
     toggle.form.addEventListener("change", (event) => {
       if (event.target === toggle) for (const box of boxes) box.checked = toggle.checked;
       const count = boxes.filter((box) => box.checked).length;
       toggle.indeterminate = count > 0 && count < boxes.length;
       toggle.form.querySelector("[data-count]").textContent = `Apply to ${count} selected`;
     });
+  }
+
+  // Each arrow key changes a closed list at once, so a keyboard user confirms the choice with Enter.
+  function submitOnChoice(select) {
+    const initialValue = select.value;
+    let isBrowsing = false;
+    select.addEventListener("keydown", (event) => {
+      isBrowsing = !["Enter", " "].includes(event.key);
+      if (event.key !== "Enter" || select.value === initialValue) return;
+      event.preventDefault();
+      select.form.requestSubmit();
+    });
+    select.addEventListener("pointerdown", () => { isBrowsing = false; });
+    select.addEventListener("change", () => isBrowsing || select.form.requestSubmit());
+  }
+
+  // The button of _enter_guard.html sends nothing, but its submit event would lock the page.
+  function ignoreEnterGuard(event) {
+    if (event.target.matches("[formmethod=dialog]")) event.preventDefault();
   }
 
   if (attempt(storeZone) && "reloadable" in root.dataset) {
@@ -205,6 +227,7 @@
   addEventListener("click", ignoreStrayClick, { capture: true, once: true });
   // Until the page is complete, nothing would store an edit, and a form would lack its last controls.
   root.inert = true;
+  addEventListener("click", ignoreEnterGuard);
   addEventListener("keydown", pressOwnButton);
   addEventListener("keydown", keepSingleLine);
   addEventListener("beforetoggle", resetDismissedFilter, { capture: true });
@@ -219,7 +242,7 @@
     all(".actions.sticky").forEach(reserveSpace);
     all("#answer").forEach(watchChanges);
     all("[data-all]").forEach(enableSelectAll);
-    for (const select of all("[data-submit]")) select.addEventListener("change", () => select.form.requestSubmit());
+    all("[data-submit]").forEach(submitOnChoice);
     // Browsers ignore autofocus in a frame that already has the focus.
     const first = document.querySelector("tr[autofocus][id] :is(input, select, textarea), #notice");
     (first ?? document.querySelector("[autofocus]:not([popover] *)"))?.focus();

@@ -31,14 +31,20 @@
     return url;
   }
 
+  // Browsers submit a partly entered date as empty, which would clear an optional field.
+  const listPartialDates = (form) => [...form.elements].filter((control) => control.validity.badInput);
+  const isInDroppedRow = (control) => Boolean(control.closest("tr:has(> .remove :checked)"));
+
   function submitOnce(form) {
     const main = form.closest("main");
     const status = Object.assign(document.createElement("p"), { className: "notice progress", role: "status" });
     let isSaving = false;
+    // The browser's own check would also ask for the dates of rows that are excluded or removed.
+    if (form.id === "answer") form.noValidate = true;
+    form.addEventListener("formdata", ({ formData }) => listPartialDates(form).forEach(({ name }) => formData.delete(name)));
     form.addEventListener("submit", (event) => {
-      // Browsers submit a partly entered date as empty, which would clear an optional field.
-      const partial = [...form.elements].find((control) => control.validity.badInput);
-      if (status.isConnected || (partial && !["Reject", "handoff:final"].includes(event.submitter?.value))) {
+      const partial = listPartialDates(form).find((control) => !isInDroppedRow(control));
+      if (status.isConnected || (partial && !event.submitter?.formNoValidate)) {
         event.preventDefault();
         partial?.closest("[popover]")?.togglePopover(true);
         partial?.reportValidity();

@@ -40,24 +40,3 @@ def perform_bulk_action(user_input: FormInput, *, read_only: bool) -> dict[str, 
     del user_input.draft_result  # Reset the cached property, because the draft has changed.
     button = (undo_value, "Undo") if undo_value else None
     return {"notice": {"kind": "good", "title": title, "text": "Nothing is sent yet.", "button": button}}
-
-
-def build_restore_notice(user_input: FormInput) -> dict[str, Any]:
-    """Announce the changes that the browser has kept."""
-    lines = [(line, "") for line in user_input.conflicts]
-    repeated = user_input.describe_repeated_exclusions()
-    if not user_input.draft and not user_input.form.describe_edits():
-        if not lines and not user_input.lost_texts:
-            return {"notice": {"kind": "warning", "title": repeated}} if repeated else {}
-        title = "Your unsent changes were not restored."
-        text = f"The request has changed since you made them. {repeated}"
-        return {"notice": {"kind": "bad", "title": title, "text": text, "lines": lines}}
-    text = "They count only after you approve."
-    if not user_input.is_current:
-        text = f"The request has changed since you made them, so review it again. {repeated} {text}"
-    title = "Your unsent changes were restored."
-    if lines:
-        title = "Your unsent changes were restored, except for these."
-    button = ("discard", "Discard them")
-    notice = {"kind": "warning", "title": title, "text": text, "lines": lines, "button": button}
-    return {"notice": notice | {"assumes_unsent": True}}

@@ -153,6 +153,8 @@ class BulkEditor:
         notice = f"Set {label} to {value_text} in {self._format_row_count(len(changed_keys))}."
         if unchanged_count := len(editable_keys) - len(changed_keys):
             notice += f" {self._format_row_count(unchanged_count)} already had this value."
+        if excluded_count := sum(key in self.patch.excluded for key in changed_keys):
+            notice += f" The exclusion of {self._format_row_count(excluded_count)} overrides this."
         if locked_count := len(keys) - len(editable_keys):
             notice += f" {self._format_row_count(locked_count)} cannot be changed."
         undo_value = encode_undo_action(self.index, column, changed_keys) if changed_keys else ""

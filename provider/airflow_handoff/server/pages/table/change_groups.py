@@ -20,12 +20,14 @@ class Step(NamedTuple):
     """What a user has done to a row.
 
     :param text: The new value of *column*, or the reason for an exclusion.
+    :param undoes: Another approver, whose change this takes back.
     """
 
     by: str | None
     action: Action
     column: str | None
     text: str
+    undoes: str | None
 
 
 class ChangedRow(NamedTuple):
@@ -75,7 +77,8 @@ def group_changes(
             text = correction.reason or ""
         else:
             text = table.review.format_cell(correction.column, correction.after, formats)
-        steps[Step(correction.by, correction.action, correction.column, text)].append(correction)
+        step = Step(correction.by, correction.action, correction.column, text, correction.undoes)
+        steps[step].append(correction)
     groups: list[ChangeGroup] = []
     for step, members in steps.items():
         if step.action == "excluded" and not step.text:  # Each of these rows still needs its own reason.
@@ -98,7 +101,7 @@ def _build_group(
     if len(members) == 1:
         return group
 
-    rows = [review.get_patched_row(member.key, table.patch) for member in members]
+    rows = [review.get_shown_row(member.key, table.patch) for member in members]
     group.subject = _name_group(group, table.index, rows, formats)
     if excludes_differences:
         _set_difference_totals(group, table, formats)
@@ -134,7 +137,7 @@ def _set_difference_totals(group: ChangeGroup, table: PatchedRows, formats: Form
     before = review.before or {}
     keys = [row.key for row in group.rows]
     old_rows = [before[key] for key in keys if key in before]
-    new_rows = [review.get_patched_row(key, table.patch) for key in keys if key in review.proposed]
+    new_rows = [review.get_shown_row(key, table.patch) for key in keys if key in review.proposed]
     dropped_rows, kept_rows = old_rows, new_rows
     if group.step.action == "excluded":
         dropped_rows, kept_rows = new_rows, old_rows
@@ -145,7 +148,7 @@ def _set_difference_totals(group: ChangeGroup, table: PatchedRows, formats: Form
 def _describe_row(correction: Correction, table: PatchedRows, formats: Formats) -> ChangedRow:
     review = table.review
     key = correction.key
-    row = review.get_patched_row(key, table.patch)
+    row = review.get_shown_row(key, table.patch)
     cell = None
     if correction.column is not None:
         cell = correction.format_change(formats)._replace(label=review.labels[correction.column])
@@ -154,7 +157,7 @@ def _describe_row(correction: Correction, table: PatchedRows, formats: Formats) 
         old_amount = sums.format_row_amounts(table.index, review.before[key], formats)
         amount = f"keeps {old_amount}" if old_amount else ""
     return ChangedRow(
-        key, review.format_row_label(key), _summarize_row(table.index, row, formats), amount, cell
+        key, review.format_row_name(key, formats), _summarize_row(table.index, row, formats), amount, cell
     )
 
 

@@ -9,9 +9,13 @@ from typing import Any
 from airflow_handoff.compat.masking import CHANGED_SUFFIX, MASK
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.masking import mask_correction
+from airflow_handoff.hitl.presentation.text import reveal_invisible
 from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.tables import authors
-from airflow_handoff.hitl.tables.review import Patch
+from airflow_handoff.hitl.tables.correction import Change
+from airflow_handoff.hitl.tables.earlier_rounds import list_earlier_exclusions
+from airflow_handoff.hitl.tables.review import Patch, TableReview
 from airflow_handoff.server.pages.request.timeline import TimelineEntry
 from airflow_handoff.server.pages.table.change_groups import ChangeGroup, group_changes
 from airflow_handoff.server.pages.table.index import PatchedRows
@@ -25,12 +29,15 @@ def describe_pending_corrections(user_input: FormInput, user: Respondent) -> dic
     if state is None:
         return {"corrections": [], "row_changes": [], "marked": set()}
     mask_values = user_input.request.build_masker()
-    form_corrections = authors.list_form_corrections(state, mask_values)
+    form_corrections = [
+        *authors.list_form_reversals(state, mask_values),
+        *authors.list_form_corrections(state, mask_values),
+    ]
     groups = []
     if user_input.table:
         review = user_input.table.review
         table_corrections = [
-            *authors.list_reverted_corrections(state, review),
+            *authors.list_table_reversals(state, review),
             *authors.list_table_corrections(state, review),
         ]
         if not user_input.shows_typed_secrets:
@@ -44,11 +51,42 @@ def describe_pending_corrections(user_input: FormInput, user: Respondent) -> dic
     groups.sort(key=lambda group: group.step.by in own_names)
     return {
         "corrections": [
-            (correction.by, correction.format_change(formats)) for correction in form_corrections
+            (correction.by, correction.format_change(formats), correction.undoes)
+            for correction in form_corrections
         ],
         "row_changes": groups,
+        "earlier_exclusions": _describe_earlier_exclusions(state, user_input.review, formats),
         "marked": {user_input.form.find_row_id(correction.path) for correction in form_corrections},
     }
+
+
+def _describe_earlier_exclusions(
+    state: RequestState, review: TableReview | None, formats: Formats
+) -> list[dict[str, Any]]:
+    if not (state.table and state.table.allow_exclude and review):
+        return []
+    return [
+        exclusion._asdict()
+        | {
+            "row_name": review.format_row_name(exclusion.key, formats),
+            "reason": reveal_invisible(exclusion.reason),
+        }
+        for exclusion in list_earlier_exclusions(state, review)
+    ]
+
+
+def name_timeline_rows(
+    timeline: Sequence[TimelineEntry], review: TableReview, formats: Formats
+) -> list[TimelineEntry]:
+    """Write the key of each changed row as the table shows it."""
+
+    def name_row(change: Change) -> Change:
+        if change.row_key is None:
+            return change
+        column = change.label.removeprefix(reveal_invisible(change.row_key))
+        return change._replace(label=review.format_row_name(change.row_key, formats) + column)
+
+    return [replace(entry, changes=list(map(name_row, entry.changes))) for entry in timeline]
 
 
 def describe_final_corrections(
@@ -61,7 +99,7 @@ def describe_final_corrections(
         for change in entry.changes
     }
     corrections = []
-    for correction in rows.review.compare_patches(Patch(), rows.patch):
+    for correction in rows.review.compare_outcomes(Patch(), rows.patch):
         change = correction.format_change(formats)
         entered = change.after.removesuffix(CHANGED_SUFFIX)
         # For a masked cell, the timeline has only the mask.

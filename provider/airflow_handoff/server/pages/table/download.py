@@ -50,7 +50,7 @@ def build_response(
     columns = {headings[column]: kind.schema.get("format") for column, kind in review.columns.items()}
 
     def build_row(key: str) -> dict[str, Any]:
-        row = review.get_patched_row(key, patch)
+        row = review.get_shown_row(key, patch)
         cells = {headings[column]: value for column, value in row.items()}
         for column in zoned_columns:
             cells[headings[column]] = _convert_to_local_time(row.get(column), zone)

@@ -38,6 +38,7 @@ class GridCell(NamedTuple):
     :param was: The values that it replaces: in ``before``, and as proposed.
     :param compared: Instead of both, the old and the new text of each change to a long value.
     :param note: Names the whitespace that *text* does not spell out.
+    :param if_excluded: What to show instead of the control while the row's checkbox is checked.
     """
 
     text: str
@@ -45,11 +46,13 @@ class GridCell(NamedTuple):
     control: Control | None
     compared: Sequence[tuple[str, str]] = ()
     note: str = ""
+    if_excluded: GridCell | None = None
 
 
 class GridLine(NamedTuple):
     """A row to render.
 
+    :param name: Its heading. *label* also has the other key columns.
     :param about: Its amount, which a narrow screen shows below its name.
     :param checkbox: The name of the control that excludes it, if it has one.
     :param reason: Why it is excluded. It is ``None`` if it is not.
@@ -57,6 +60,7 @@ class GridLine(NamedTuple):
 
     key: str
     name: str
+    label: str
     about: str
     cells: Sequence[GridCell]
     difference: str | None
@@ -159,6 +163,13 @@ class Grid:
         return sums.format_sums(self.rows, sums.sum_rows(self.rows, self.excluded), self.formats)
 
     @property
+    def change_count(self) -> int:
+        """The number of the user's exclusions, inclusions, and changed cells outside excluded rows."""
+        draft = self.draft
+        cell_count = sum(len(row) for key, row in draft.cells.items() if key not in self.patch.excluded)
+        return cell_count + len(draft.excluded) + len(draft.included)
+
+    @property
     def withheld_sums(self) -> list[str]:
         """Why some sums are not shown."""
         return sums.explain_withheld_sums(self.index)
@@ -225,7 +236,7 @@ class Grid:
 
     def _build_line(self, number: int, key: str) -> GridLine:
         review = self.review
-        row = self.review.get_patched_row(key, self.patch)
+        row = review.get_shown_row(key, self.patch)
         checkbox = None
         if not self.read_only and review.can_exclude(key):
             checkbox = f"x-{number}"
@@ -240,11 +251,13 @@ class Grid:
         # The first column is on the screen anyway.
         is_amount_first = not set(self.columns[:1]).isdisjoint(sums.list_amount_columns(self.index))
         about = "" if is_amount_first else sums.format_row_amounts(self.index, row, self.formats)
-        cells = list(self._iter_cells(number, key))
+        label = review.format_row_name(key, self.formats)
+        cells = list(self._iter_cells(number, key, label, has_checkbox=checkbox is not None))
         reason = self.patch.excluded.get(key)
         return GridLine(
             key,
             name,
+            label,
             about,
             cells,
             review.classify_difference(key),
@@ -253,7 +266,9 @@ class Grid:
             authors,
         )
 
-    def _iter_cells(self, line_number: int, key: str) -> Iterator[GridCell]:
+    def _iter_cells(
+        self, line_number: int, key: str, label: str, *, has_checkbox: bool
+    ) -> Iterator[GridCell]:
         review = self.review
         row = self.review.get_patched_row(key, self.current_patch)
         edits = self.draft.cells.get(key, {})
@@ -273,14 +288,25 @@ class Grid:
             ):
                 remaining_bytes -= values.measure_bytes(value)
                 control = self._register_control(key, name, value, f"c-{line_number}-{number}")
-            earlier_values = _drop_repeated_values(
-                review.columns[name], [*(version.get(name) for version in earlier_rows), value]
-            )
+                control.label = f"{label}, {review.labels[name]}"
+            versions = [version.get(name) for version in earlier_rows]
+            if control is None and key in self.patch.excluded:
+                yield self._build_proposed_cell(name, versions)
+                continue
+            earlier_values = _drop_repeated_values(review.columns[name], [*versions, value])
             if name in edits:
                 value = review.get_patched_row(key, self.patch).get(name)
             else:
                 earlier_values.pop()
-            yield self._build_cell(name, value, earlier_values, control)
+            cell = self._build_cell(name, value, earlier_values, control)
+            if control is not None and has_checkbox:
+                cell = cell._replace(if_excluded=self._build_proposed_cell(name, versions))
+            yield cell
+
+    def _build_proposed_cell(self, column: str, versions: Sequence[Any]) -> GridCell:
+        """Build a cell without any corrections, from its values in ``before`` and in the proposal."""
+        *earlier_values, value = _drop_repeated_values(self.review.columns[column], versions)
+        return self._build_cell(column, value, earlier_values, control=None)
 
     def _build_cell(
         self, column: str, value: Any, earlier_values: Sequence[Any], control: Control | None

@@ -82,7 +82,7 @@ class TableIndex:
         self.size = size
         self.keys = review.keys
         self.positions = {key: position for position, key in enumerate(self.keys)}
-        self.rows = [review.get_patched_row(key, review.patch) for key in self.keys]
+        self.rows = [review.get_shown_row(key, review.patch) for key in self.keys]
         self._derived: LruCache[Hashable, list[Any]] = LruCache(_MAX_DERIVED_LISTS)
         self._computed_values: dict[Hashable, Any] = {}
 
@@ -157,11 +157,12 @@ class PatchedRows:
         self.index = index
         self.review = index.review
         self.patch = patch
-        stored_changes = self.review.patch.changes
+        stored_changes = self.review.patch.drop_excluded_corrections().changes
+        changes = patch.drop_excluded_corrections().changes
         self._corrected_rows = {
-            index.positions[key]: self.review.get_patched_row(key, patch)
-            for key in {*stored_changes, *patch.changes}
-            if key in index.positions and stored_changes.get(key) != patch.changes.get(key)
+            index.positions[key]: self.review.get_shown_row(key, patch)
+            for key in {*stored_changes, *changes}
+            if key in index.positions and stored_changes.get(key) != changes.get(key)
         }
 
     def map_rows(self, cache_key: Hashable, convert: Callable[[Row], T]) -> list[T]:

@@ -69,7 +69,7 @@ def _build_table_summary(user_input: FormInput, table: TableIndex) -> dict[str, 
     before = PatchedRows(table, user_input.current_patch)
     after = PatchedRows(table, patch)
     groups = change_groups.group_changes(
-        table.review.compare_patches(user_input.current_patch, patch), after, formats
+        table.review.compare_outcomes(user_input.current_patch, patch), after, formats
     )
     for group in groups:
         if len(group.rows) > 1:
@@ -93,7 +93,7 @@ def _build_table_summary(user_input: FormInput, table: TableIndex) -> dict[str, 
         ),
         "outdated_sums": sums.list_calculated_sums(table) if user_input.draft.cells else [],
         "typos": [
-            (key, table.review.format_row_label(key), text)
+            (key, table.review.format_row_name(key, formats), text)
             for key, text in typos.iter_typo_warnings(table, patch)
         ],
         "reasons": user_input.draft.reasons,

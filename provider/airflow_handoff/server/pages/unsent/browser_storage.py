@@ -23,8 +23,9 @@ class BrowserDraft(BaseModel):
     """The stored changes. The browser can alter them, so they are validated like any other input.
 
     :param owner: The result of :func:`build_storage_key`.
-    :param cells: The content of each edited control, by row key and column.
-    :param fields: The content of the other edited controls, by name.
+    :param cells: The content of each edited control, by row key and column. It is ``None`` for a secret.
+    :param fields: The same for the other controls, including the comment and the options, by name.
+    :param inputs: The signed labels of those controls, in case their question is replaced. It is optional.
     :param replaced: Like *cells*, for the edits that an action on all matches has replaced. It is optional.
     """
 
@@ -36,10 +37,11 @@ class BrowserDraft(BaseModel):
     digest: str
     locale: str = ""
     zone: str = ""
-    cells: dict[str, dict[str, list[str]]] = {}
+    cells: dict[str, dict[str, list[str] | None]] = {}
     excluded: dict[str, str] = {}
     included: list[str] = []
-    fields: dict[str, list[str]] = {}
+    fields: dict[str, list[str] | None] = {}
+    inputs: str = ""
     replaced: dict[str, dict[str, list[str]]] = {}
 
     @classmethod
@@ -60,6 +62,19 @@ class BrowserDraft(BaseModel):
         ):
             raise ApiError(400, "The unsent changes in this browser could not be read. Enter them again.")
         return draft
+
+    @property
+    def comment(self) -> str:
+        """The content of the comment box."""
+        return "".join(self.fields.get("comment") or ())
+
+    def select_field_texts(self) -> dict[str, list[str]]:
+        """Return the stored content of the controls of form fields."""
+        return {
+            name: texts
+            for name, texts in self.fields.items()
+            if name.startswith("field-") and texts is not None
+        }
 
 
 def build_key_prefix(record: RequestRecord) -> str:

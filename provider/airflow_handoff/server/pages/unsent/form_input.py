@@ -20,13 +20,18 @@ from airflow_handoff.hitl.tables.review import Patch, TableReview
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.localization import read_submitted_formats
-from airflow_handoff.server.pages.request.controls import Form, TableControl
+from airflow_handoff.server.pages.request.controls import Form
 from airflow_handoff.server.pages.table import index, selection
 from airflow_handoff.server.pages.unsent.browser_storage import BrowserDraft
 from airflow_handoff.server.pages.unsent.edits import Edit
 from airflow_handoff.server.pages.unsent.passwords import has_sensitive_key, mark_passwords
-from airflow_handoff.server.pages.unsent.table_draft import DraftResult, Texts, UnsentEdits
-from airflow_handoff.server.pages.unsent.unsent_input import UnsentInput, read_field_edits, read_unsent_input
+from airflow_handoff.server.pages.unsent.table_draft import DraftResult, UnsentEdits
+from airflow_handoff.server.pages.unsent.unsent_input import (
+    UnsentInput,
+    describe_stored_edits,
+    read_field_edits,
+    read_unsent_input,
+)
 from airflow_handoff.server.services.answers.shown_question import ShownQuestion
 from airflow_handoff.server.services.answers.validation import (
     Submission,
@@ -55,6 +60,7 @@ class FormInput:
     :param conflicts: The changes that could not be kept.
     :param lost_texts: The whole text of those that are long, for copying.
     :param repeated_exclusions: The number of the user's exclusions that the request already has.
+    :param selected_options: The options to show as selected, or ``None`` for the defaults.
     """
 
     request: StoredRequest
@@ -68,6 +74,7 @@ class FormInput:
     conflicts: list[str] = field(default_factory=list)
     lost_texts: list[Edit] = field(default_factory=list)
     repeated_exclusions: int = 0
+    selected_options: tuple[str, ...] | None = None
 
     @classmethod
     def from_request(
@@ -94,6 +101,8 @@ class FormInput:
             user_input.form_data = forms.FormData(selection.list_selection_fields(form_data))
             return user_input
         user_input._merge_input(form_data, UnsentEdits.from_form_data(form_data))
+        if user_input.is_current:
+            user_input.selected_options = user_input.options
         return user_input
 
     @classmethod
@@ -110,9 +119,10 @@ class FormInput:
         if displayed_question is None:
             user_input._report_outdated_draft(browser_draft)
             return user_input
-        inputs = _group_by_name(_build_form(request, displayed_question, formats).to_form_fields())
-        inputs |= {name: texts for name, texts in browser_draft.fields.items() if name.startswith("field-")}
+        inputs = _build_form(request, displayed_question, formats).group_texts_by_name()
+        inputs |= browser_draft.select_field_texts() | {"comment": [browser_draft.comment]}
         pairs = [(name, text) for name, texts in inputs.items() for text in texts]
+        form_data = forms.FormData([*origin.multi_items(), *pairs])
         draft = UnsentEdits()
         if user_input.review is not None:
             draft = UnsentEdits.from_browser_draft(
@@ -121,8 +131,14 @@ class FormInput:
                 user_input._read_patch(displayed_question),
                 formats,
             )
-        user_input._merge_input(forms.FormData([*origin.multi_items(), *pairs]), draft, is_trusted=False)
+        user_input._merge_input(form_data, draft, is_trusted=False)
         draft.restore_replaced_cells(browser_draft)
+        user_input._report_withheld_secrets(
+            browser_draft, _build_form(request, displayed_question, formats, form_data)
+        )
+        if (options := browser_draft.fields.get("option")) is not None:
+            option_data = forms.FormData([("option", option) for option in options])
+            user_input.selected_options = forms.read_options(option_data, request.question.options)
         return user_input
 
     def _merge_input(self, form_data: forms.FormData, draft: UnsentEdits, *, is_trusted: bool = True) -> None:
@@ -152,12 +168,13 @@ class FormInput:
         if self.review is not None and not (self.is_current and is_trusted):
             earlier_patch = self._read_patch(displayed_question) if displayed_question else Patch()
             self.repeated_exclusions = draft.drop_repeated_exclusions(self.current_patch)
-            cell_edits = draft.list_edits()
+            draft.record_labels(self.review, formats)
+            cell_edits = draft.list_edits(formats)
             self.conflicts += draft.drop_conflicts(self.review, earlier_patch, self.current_patch, formats)
-            kept_edits = set(draft.list_edits())
+            kept_edits = set(draft.list_edits(formats))
             self.lost_texts += [edit for edit in cell_edits if edit.is_long and edit not in kept_edits]
         elif not self.is_current:  # The request no longer has a table.
-            self._report_lost_edits(draft.list_edits())
+            self._report_lost_edits(draft.list_edits(formats))
 
     def _copy_field_edits(self, displayed_form: Form) -> None:
         """Copy the edits of the values that no one has corrected since, and report the others."""
@@ -175,47 +192,46 @@ class FormInput:
                 self.conflicts.append(edit.describe_briefly())
 
     def _report_outdated_draft(self, browser_draft: BrowserDraft) -> None:
-        """Report the changes that a browser has kept for another question. It does not store their labels."""
-        draft = UnsentEdits.from_browser_draft(browser_draft, self.review, Patch(), self.form.formats)
-        self._report_lost_edits(draft.list_edits())
+        """Report the changes that a browser has kept for another question."""
+        formats = self.form.formats
+        self.is_current = False
+        draft = UnsentEdits.from_browser_draft(browser_draft, self.review, Patch(), formats)
+        if self.review is not None:
+            draft.record_labels(self.review, formats)
+        self._report_lost_edits(draft.list_edits(formats))
         self.conflicts += draft.describe_exclusions()
         controls = {control.id: control for control in self.form.walk()}
         has_secrets = any(control.is_secret for control in controls.values())
-        for name, texts in browser_draft.fields.items():
+        texts_by_name = {}
+        for name, texts in browser_draft.select_field_texts().items():
+            # Before 0.13, a browser has also kept passwords.
             may_be_secret = controls[name].is_secret if name in controls else has_secrets
-            if not may_be_secret and not has_sensitive_key(texts):
-                self._report_lost_edits([Edit.from_texts("You entered", texts)])
+            if (browser_draft.inputs or not may_be_secret) and not has_sensitive_key(texts):
+                texts_by_name[name] = texts
+        self._report_lost_edits(describe_stored_edits(texts_by_name, browser_draft.inputs, formats))
+        if browser_draft.comment:
+            self.lost_texts.append(Edit("Comment", browser_draft.comment))
+
+    def _report_withheld_secrets(self, browser_draft: BrowserDraft, displayed_form: Form) -> None:
+        """Name the inputs that the user has changed, but whose content the browser has not stored."""
+        names = {name for name, texts in browser_draft.fields.items() if texts is None}
+        labels = [control.label for control in displayed_form.walk() if control.id in names]
+        if review := self.review:
+            for key, row in browser_draft.cells.items():
+                labels += [
+                    f"{review.format_row_name(key, self.form.formats)}, {review.labels[column]}"
+                    for column, texts in row.items()
+                    if texts is None and column in review.labels
+                ]
+        self.conflicts += [
+            f"{label} was not kept, because it may contain a secret. Enter it again." for label in labels
+        ]
 
     def collect_lost_input(self, *, can_answer: bool) -> UnsentInput:
         """Return the input that the page cannot show in its form. A disabled form cannot be copied from."""
         if can_answer:
             return UnsentInput(texts=self.lost_texts)
         return collect_unsent_input(self.request, self.form_data)
-
-    def to_browser_draft(self, owner: str) -> BrowserDraft | None:
-        """Return the changes for the browser to keep. Only a request with rows has any."""
-        request = self.request
-        form = self.form
-        has_list = any(isinstance(control, TableControl) for control in form.controls.values())
-        if self.table is None and not (has_list and request.state and request.state.result):
-            return None
-        initial_inputs = _group_by_name(Form(form.fields, form.formats).to_form_fields())
-        inputs = _group_by_name(form.to_form_fields())
-        edited_names = (
-            name for name in {**initial_inputs, **inputs} if initial_inputs.get(name) != inputs.get(name)
-        )
-        return BrowserDraft(
-            owner=owner,
-            ti_id=request.record.ti_id,
-            digest=request.digest,
-            locale=form.formats.locale or "",
-            zone=str(form.formats.zone),
-            cells=_collect_entered_texts(self.draft.cells),
-            replaced=_collect_entered_texts(self.draft.replaced_cells),
-            excluded=self.draft.excluded,
-            included=self.draft.included,
-            fields={name: inputs.get(name, []) for name in edited_names},
-        )
 
     def describe_repeated_exclusions(self) -> str:
         """Return a sentence about the exclusions that already apply, or an empty string."""
@@ -225,6 +241,16 @@ class FormInput:
         return (
             f"{rows} that you excluded {'is' if self.repeated_exclusions == 1 else 'are'} already excluded."
         )
+
+    @property
+    def comment(self) -> str:
+        """The content of the comment box."""
+        return self.form_data.get("comment", "")
+
+    @property
+    def has_edits(self) -> bool:
+        """Whether the user has changed a field or a row."""
+        return bool(self.draft or self.form.describe_edits())
 
     @property
     def review(self) -> TableReview | None:
@@ -261,7 +287,7 @@ class FormInput:
             return []
         errors = self.draft_result.errors
         return [
-            f"{review.format_row_label(key)}, {review.labels[name]}: {text}"
+            f"{review.format_row_name(key, self.form.formats)}, {review.labels[name]}: {text}"
             for (key, name), text in errors.items()
         ]
 
@@ -292,17 +318,6 @@ class FormInput:
             control.touched for name, control in self.form.controls.items() if name in edited_names
         )
         return len(self.options) == 1 and (self.review is not None or is_touched)
-
-
-def _collect_entered_texts(edits: dict[str, dict[str, tuple[Texts, Texts]]]) -> dict[str, dict[str, Texts]]:
-    return {key: {column: texts for column, (_, texts) in row.items()} for key, row in edits.items() if row}
-
-
-def _group_by_name(inputs: Iterable[tuple[str, str]]) -> dict[str, list[str]]:
-    texts_by_name: dict[str, list[str]] = {}
-    for name, text in inputs:
-        texts_by_name.setdefault(name, []).append(text)
-    return texts_by_name
 
 
 def _build_form(

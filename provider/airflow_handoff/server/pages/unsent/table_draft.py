@@ -6,7 +6,7 @@ saw, so that it can be compared with another approver's correction.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
@@ -18,6 +18,7 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.request import controls
 from airflow_handoff.server.pages.request.controls import Control
+from airflow_handoff.server.pages.request.notation import Notation
 from airflow_handoff.server.pages.table import values
 from airflow_handoff.server.pages.unsent.browser_storage import BrowserDraft
 from airflow_handoff.server.pages.unsent.edits import Edit
@@ -65,6 +66,8 @@ class UnsentEdits:
     :param reasons: The row or rows of each input for a reason, by its name.
     :param replaced_cells: The edits that an action on all matches has replaced, which Undo brings back.
     :param replaced_reasons: The same for exclusions. It is ``None`` for a row that was included again.
+    :param row_names: What the page calls the rows that it can change, unless that is their key.
+    :param columns: The label of each editable column, and the fields of its :class:`Notation`.
     :param just_edited: The key and the column of each control that the user changed on the submitted page.
         Those changes are later than the action that its Undo button takes back.
     """
@@ -77,6 +80,8 @@ class UnsentEdits:
     reasons: dict[str, str | list[str]] = field(default_factory=dict)
     replaced_cells: dict[str, dict[str, tuple[Texts, Texts]]] = field(default_factory=dict)
     replaced_reasons: dict[str, str | None] = field(default_factory=dict)
+    row_names: dict[str, str] = field(default_factory=dict)
+    columns: dict[str, tuple[str, Sequence[Any]]] = field(default_factory=dict)
     just_edited: set[tuple[str, str | None]] = field(default_factory=set)
 
     @classmethod
@@ -93,6 +98,8 @@ class UnsentEdits:
         draft = cls(page_draft.cells, page_draft.excluded, page_draft.included)
         draft.replaced_cells = page_draft.replaced_cells
         draft.replaced_reasons = page_draft.replaced_reasons
+        draft.row_names = page_draft.row_names
+        draft.columns = page_draft.columns
         # A page that is still loading lacks its last rows, whose checkboxes would count as not checked.
         is_partial = form_data.getlist("grid") == ["start"]
         for name, (key, column, displayed_texts) in page_draft.controls.items():
@@ -162,6 +169,8 @@ class UnsentEdits:
         draft = cls(excluded=dict(browser_draft.excluded), included=included)
         for key, row in browser_draft.cells.items():
             for column, entered_texts in row.items():
+                if entered_texts is None:
+                    continue
                 texts = [controls.normalize_newlines(text) for text in entered_texts[-1:]]
                 if review is None or not is_editable(review, key, column):
                     draft.edit_cell(key, column, [], texts)
@@ -237,10 +246,29 @@ class UnsentEdits:
         """The rows that the user has changed."""
         return {*self.cells, *self.excluded, *self.included}
 
-    @property
-    def count(self) -> int:
-        """The number of changed cells, exclusions and inclusions."""
-        return sum(map(len, self.cells.values())) + len(self.excluded) + len(self.included)
+    def record_labels(self, review: TableReview, formats: Formats) -> None:
+        """Note how the page shows its rows and columns, for a later page that does not have the table."""
+        keys = self.keys | {key for key, _, _ in self.controls.values()}
+        names = {key: review.format_row_name(key, formats) for key in keys - self.row_names.keys()}
+        self.row_names = {
+            key: name for key, name in (self.row_names | names).items() if key in keys and name != key
+        }
+        for column in review.table.editable:
+            self.columns[column] = review.labels[column], Notation.from_type(review.columns[column])
+
+    def _format_row_name(self, key: str) -> str:
+        return self.row_names.get(key) or reveal_invisible(key)
+
+    def format_cell_label(self, key: str, column: str) -> str:
+        """Return what a message calls a cell."""
+        label, _ = self.columns.get(column, (column, ()))
+        return f"{self._format_row_name(key)}, {label}"
+
+    def _format_cell_texts(self, key: str, column: str, texts: Texts, formats: Formats) -> Sequence[str]:
+        """Return the content of an edited cell for a message."""
+        displayed_texts, _ = self.cells[key][column]
+        _, notation = self.columns.get(column, (column, ()))
+        return mask_cell(column, displayed_texts, Notation(*notation).format_texts(texts, formats))
 
     def to_signed_text(self) -> str:
         """Return the value of the hidden field."""
@@ -266,11 +294,12 @@ class UnsentEdits:
         self.replaced_reasons.clear()
         for key, row in list(self.cells.items()):
             for column, (displayed_texts, texts) in row.items():
-                masked_texts = mask_cell(column, displayed_texts, texts)
+                label = self.format_cell_label(key, column)
+                masked_texts = self._format_cell_texts(key, column, texts, formats)
                 if key in current_patch.excluded and key not in earlier_patch.excluded:
                     reason = controls.quote_texts([current_patch.excluded[key]])
                     conflicts.append(
-                        f"{review.format_row_label(key)} is now excluded: {reason}. "
+                        f"{self._format_row_name(key)} is now excluded: {reason}. "
                         f"You entered {controls.quote_texts(masked_texts)}, which was not kept."
                     )
                 elif is_editable(review, key, column):
@@ -278,31 +307,33 @@ class UnsentEdits:
                         review, key, column, review.get_patched_row(key, current_patch).get(column), formats
                     )
                     if control.texts != displayed_texts and control.texts != texts:
-                        current_texts = mask_cell(column, displayed_texts, control.texts)
-                        conflicts.append(
-                            controls.describe_conflict(control.label, masked_texts, current_texts)
-                        )
+                        current_texts = self._format_cell_texts(key, column, control.texts, formats)
+                        conflicts.append(controls.describe_conflict(label, masked_texts, current_texts))
                     if control.texts == displayed_texts:
                         continue
                 else:
-                    conflicts.append(
-                        controls.describe_conflict(
-                            f"{reveal_invisible(key)}, {column}", masked_texts, current_texts=None
-                        )
-                    )
+                    conflicts.append(controls.describe_conflict(label, masked_texts, current_texts=None))
                 self.edit_cell(key, column, displayed_texts, displayed_texts)
         for key in list(self.excluded):
             if not review.can_exclude(key):
-                conflicts.append(f"{reveal_invisible(key)} can no longer be excluded.")
+                conflicts.append(f"{self._format_row_name(key)} can no longer be excluded.")
                 del self.excluded[key]
         self.included = [key for key in self.included if key in current_patch.excluded]
         return conflicts
 
     def apply_to_patch(self, review: TableReview, current_patch: Patch, formats: Formats) -> DraftResult:
-        """Add the valid changes to the request's patch, and report the invalid ones."""
+        """Add the valid changes to the request's patch, and report the invalid ones.
+
+        The edits of an excluded row are neither, and stay in the draft in case it is included again.
+        """
+        included = set(self.included)
+        excluded = {key: reason for key, reason in current_patch.excluded.items() if key not in included}
+        excluded |= self.excluded
         changes = {key: dict(row) for key, row in current_patch.changes.items()}
         errors = {}
         for key, row in self.cells.items():
+            if key in excluded:
+                continue
             for column, (_, texts) in row.items():
                 control = create_cell_control(
                     review, key, column, review.get_patched_row(key, current_patch).get(column), formats
@@ -314,25 +345,25 @@ class UnsentEdits:
                     errors[key, column] = capitalize_first(messages[0])
                 else:
                     changes.setdefault(key, {})[column] = value
-        included = set(self.included)
-        excluded = {key: reason for key, reason in current_patch.excluded.items() if key not in included}
-        patch, _ = review.validate_patch(Patch(changes, excluded | self.excluded).to_form_values())
+        patch, _ = review.validate_patch(Patch(changes, excluded).to_form_values())
         return DraftResult(patch, errors)
 
-    def list_edits(self) -> list[Edit]:
+    def list_edits(self, formats: Formats) -> list[Edit]:
         """List the edited cells without the table, for a user who can no longer see it."""
         return [
-            Edit.from_texts(f"{reveal_invisible(key)}, {column}", mask_cell(column, displayed_texts, texts))
+            Edit.from_texts(
+                self.format_cell_label(key, column), self._format_cell_texts(key, column, texts, formats)
+            )
             for key, row in self.cells.items()
-            for column, (displayed_texts, texts) in row.items()
+            for column, (_, texts) in row.items()
         ]
 
     def describe_exclusions(self) -> Iterator[str]:
         """List the rows that the user has excluded or included again."""
         for key, reason in self.excluded.items():
             if reason:
-                yield f"{reveal_invisible(key)} excluded: {reason}"
+                yield f"{self._format_row_name(key)} excluded: {reason}"
             else:
-                yield f"{reveal_invisible(key)} excluded"
+                yield f"{self._format_row_name(key)} excluded"
         for key in self.included:
-            yield f"{reveal_invisible(key)} included again"
+            yield f"{self._format_row_name(key)} included again"

@@ -8,10 +8,12 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Iterator, Mapping, Sequence
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
+from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
+from airflow_handoff.server.pages.localization import read_submitted_formats
 from airflow_handoff.server.pages.request.controls import (
     Control,
     Form,
@@ -19,6 +21,7 @@ from airflow_handoff.server.pages.request.controls import (
     TableControl,
     normalize_newlines,
 )
+from airflow_handoff.server.pages.request.notation import Notation
 from airflow_handoff.server.pages.unsent.edits import Edit
 from airflow_handoff.server.pages.unsent.passwords import has_sensitive_key
 from airflow_handoff.server.pages.unsent.table_draft import UnsentEdits
@@ -47,11 +50,19 @@ class _Input(NamedTuple):
 
     :param checksum: Identifies its initial content.
     :param is_checkbox: Whether browsers omit it if it is empty.
+    :param notation: The fields of its :class:`Notation`.
     """
 
     label: str
     checksum: int
     is_checkbox: bool
+    notation: Sequence[Any] = ()
+
+    def build_edit(self, texts: Sequence[str], formats: Formats) -> Edit:
+        """Describe its new content."""
+        if self.is_checkbox and not texts:
+            return Edit(self.label, "not checked")
+        return Edit.from_texts(self.label, Notation(*self.notation).format_texts(texts, formats))
 
 
 def sign_inputs(form: Form) -> str:
@@ -78,7 +89,10 @@ def read_unsent_input(form_data: forms.FormData, displayed_form: Form | None = N
         draft = UnsentEdits.from_form_data(form_data, accepts_expired=True)
     except ApiError:  # Its signature is invalid.
         draft = UnsentEdits()
-    edits = [*read_field_edits(form_data, displayed_form), *draft.list_edits()]
+    edits = [
+        *read_field_edits(form_data, displayed_form),
+        *draft.list_edits(read_submitted_formats(form_data)),
+    ]
     lines = [edit.describe_briefly() for edit in edits if not edit.is_long]
     if displayed_form is not None:
         lines += _describe_removed_rows(displayed_form)
@@ -92,30 +106,34 @@ def read_unsent_input(form_data: forms.FormData, displayed_form: Form | None = N
 def read_field_edits(form_data: forms.FormData, displayed_form: Form | None) -> list[Edit]:
     """Return the inputs outside a table that the user has changed, except passwords."""
     if displayed_form is None:
-        inputs = _read_signed_inputs(form_data)
+        inputs = _read_signed_inputs(form_data.get("inputs", ""))
     else:
         inputs = _describe_inputs(_list_repeatable_controls(displayed_form))
     was_editable = "inputs" in form_data  # Browsers submit no checkbox of a disabled form.
+    formats = read_submitted_formats(form_data)
     edits = []
     for name, rendered in inputs.items():
         texts = [normalize_newlines(text) for text in form_data.getlist(name)]
         if not texts and not (rendered.is_checkbox and was_editable):
             continue
         if _compute_checksum(texts) != rendered.checksum and not has_sensitive_key(texts):
-            edits.append(_build_edit(rendered, texts))
+            edits.append(rendered.build_edit(texts, formats))
     return edits
 
 
-def _build_edit(rendered: _Input, texts: Sequence[str]) -> Edit:
-    if rendered.is_checkbox and not texts:
-        return Edit(rendered.label, "not checked")
-    if rendered.is_checkbox and texts == ["true"]:
-        return Edit(rendered.label, "checked")
-    return Edit.from_texts(rendered.label, texts)
+def describe_stored_edits(
+    texts_by_name: Mapping[str, Sequence[str]], signed_inputs: str, formats: Formats
+) -> list[Edit]:
+    """Describe the content of the inputs of an earlier form, given the result of :func:`sign_inputs`."""
+    inputs = _read_signed_inputs(signed_inputs)
+    unknown_input = _Input("You entered", checksum=0, is_checkbox=False)
+    return [
+        inputs.get(name, unknown_input).build_edit(texts, formats) for name, texts in texts_by_name.items()
+    ]
 
 
-def _read_signed_inputs(form_data: forms.FormData) -> Mapping[str, _Input]:
-    inputs = forms.read_signed_value(form_data.get("inputs", ""), _SIGNATURE_AUDIENCE, accepts_expired=True)
+def _read_signed_inputs(text: str) -> Mapping[str, _Input]:
+    inputs = forms.read_signed_value(text, _SIGNATURE_AUDIENCE, accepts_expired=True)
     if inputs is None:
         return {}
     return {name: _Input(*fields) for name, fields in inputs.items()}
@@ -130,7 +148,8 @@ def _describe_inputs(controls: Sequence[Control]) -> Mapping[str, _Input]:
     inputs = {}
     for control in controls:
         checksum = _compute_checksum(control.initial_texts)
-        inputs[control.id] = _Input(control.label, checksum, control.is_checkbox)
+        notation = Notation.from_type(control.kind)
+        inputs[control.id] = _Input(control.label, checksum, control.is_checkbox, notation)
     return inputs
 
 

@@ -116,6 +116,8 @@ def list_keys(user: BaseUser, view: View, filters: inbox.RequestFilters, order: 
     if is_personal:
         viewer = ListViewer(user)
         viewer.assume_permission(dag_ids)
+        if filters.awaited_names:
+            keys = list(_iter_awaiting_keys(filters.awaited_names, keys))
         return ListedKeys(keys, _iter_answerable_keys(viewer, keys, with_votes=view == "votes"))
     if filters.awaited_names:
         return ListedKeys(keys, _iter_awaiting_keys(filters.awaited_names, keys))

@@ -9,7 +9,7 @@ import hmac
 import json
 from collections.abc import Sequence
 from datetime import datetime, timedelta, timezone
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from airflow_handoff._store.reservations import (
     Reservation,
@@ -27,6 +27,8 @@ if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
 
 LIFETIME = timedelta(minutes=10)
+#: A user's place in a quorum. Colleagues may have ``filled`` it, and a user who can only reject has ``none``.
+Place = Literal["open", "filled", "none"]
 
 
 class Candidate(NamedTuple):
@@ -103,6 +105,17 @@ class Reviewer:
             return reservations
 
         update_reservations(remove_if_held)
+
+    def classify_place(self, request: StoredRequest) -> Place:
+        """Return whether the user's approval would bring a request that awaits them closer to its quorum."""
+        request = request.copy_with_vote_counted()
+        state = request.state
+        if state is None or state.policy is None or not state.policy.groups:
+            return "open"
+        group_names = self._list_group_names(request)
+        if count_open_slots(state.policy, state.votes, group_names) > 0:
+            return "open"
+        return "filled" if count_open_slots(state.policy, (), group_names) > 0 else "none"
 
     def _list_places(self, candidates: Sequence[Candidate]) -> list[_Places | None]:
         """Return the user's places in each candidate, or ``None`` if it does not await the user."""

@@ -338,7 +338,8 @@ async def test_the_rest_of_a_complete_group_can_still_reject(team, api, dag_id):
     alice, bob, admin = team
     assert [await alice.start(), await admin.start(), await alice.approve()] == ["r0", "r0", "r1"]
     assert await subjects(api, dag_id, user="bob") == ["r0", "r1"]
-    assert await bob.start() == "r0"
+    assert await bob.start() is None
+    assert await bob.click("Review anyway") == "r0"
     assert 'id="taken"' not in bob.page.text
     assert await admin.start() == "r0"
 
