@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -17,6 +17,7 @@ from airflow_handoff._results.options import ResultOptions
 from airflow_handoff._results.pending import PendingResult, Release
 from airflow_handoff._results.proposal import Proposal
 from airflow_handoff._results.table import BEFORE_LABEL, RESULT_LABEL, ResultTable
+from airflow_handoff._results.table_release import PatchedTable
 from airflow_handoff._results.values import is_frame, to_jsonable
 from airflow_handoff._schema import keys
 from airflow_handoff._schema.envelopes import strip_envelopes
@@ -32,7 +33,9 @@ from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.shown_masks import ShownMasks
 from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
 from airflow_handoff.hitl.tables import authors
-from airflow_handoff.hitl.tables.review import TableReview
+from airflow_handoff.hitl.tables.correction import Correction
+from airflow_handoff.hitl.tables.earlier_rounds import list_earlier_exclusions
+from airflow_handoff.hitl.tables.review import Patch, TableReview
 
 if TYPE_CHECKING:
     from airflow_handoff._request.runner import RequestRunner
@@ -320,16 +323,39 @@ class HeldResult:
             corrected_names = abbreviate_names(list(release.diff), limit=20)
             self.runner.log.info("The reviewer corrected %s.", corrected_names or "nothing")
             self._push_output(keys.DIFF, dict(release.diff), release.result)
+        excluded_rows = self._list_earlier_excluded_rows(state, release)
         if release.table is not None:
             corrections = authors.list_released_corrections(state, release.table.review, answer)
-            author_by_key = {
-                correction.key: correction.by for correction in corrections if correction.action == "excluded"
-            }
-            excluded_rows = release.table.list_excluded_rows(author_by_key)
+            excluded_rows += release.table.describe_excluded_rows(_map_excluding_users(corrections)).values()
+        if release.table is not None or excluded_rows:
             self._push_output(keys.EXCLUDED, prepare_for_xcom(excluded_rows), release.result)
         if state.votes and self._is_replaced_by_output(keys.XCom.VOTES, release.result):
             self._push_output(keys.XCom.VOTES, self.read_stored_result(keys.XCom.VOTES), release.result)
         return prepare_for_xcom(release.result)
+
+    def keep_excluded_rows(self, state: RequestState) -> None:
+        """Store the rows that are excluded at the end of a round, because the next draft may lack them.
+
+        :raises ResultChanged: If the stored result is not the one that was shown.
+        """
+        patch = Patch.from_form_values(get_default_values(state.question.form))
+        if state.table is None or not patch.excluded:
+            return
+        pending = self._load_pending_result(state)
+        if pending.table is None or pending.review is None:
+            return
+        users = _map_excluding_users(authors.list_table_corrections(state, pending.review))
+        rows = PatchedTable(pending.table, pending.review, patch).describe_excluded_rows(users)
+        pairs = [[key, row] for key, row in (self._read_earlier_exclusions() | rows).items()]
+        self._ti.xcom_push(key=keys.XCom.EARLIER_EXCLUSIONS, value=prepare_for_xcom(pairs))
+
+    def _read_earlier_exclusions(self) -> dict[str, dict[str, Any]]:
+        return dict(self.read_stored_result(keys.XCom.EARLIER_EXCLUSIONS) or ())
+
+    def _list_earlier_excluded_rows(self, state: RequestState, release: Release) -> list[dict[str, Any]]:
+        exclusions = list_earlier_exclusions(state, release.table.review if release.table else None)
+        rows = self._read_earlier_exclusions() if exclusions else {}
+        return [rows[exclusion.key] for exclusion in exclusions if exclusion.key in rows]
 
     def _push_output(self, key: str, value: object, result: object) -> None:
         if self._is_replaced_by_output(key, result):
@@ -414,6 +440,10 @@ class HeldResult:
     def _is_xcom_intact(self, key: str, expected_digest: str | None) -> bool:
         """Return whether the JSON in the database is known to be the one that was stored."""
         return digest.hash_value(strip_envelopes(comms.pull_from_database(self._ti, key))) == expected_digest
+
+
+def _map_excluding_users(corrections: Iterable[Correction]) -> dict[str, str | None]:
+    return {correction.key: correction.by for correction in corrections if correction.action == "excluded"}
 
 
 def _hash_stored_fields(value: object) -> str:

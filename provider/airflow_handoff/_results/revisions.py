@@ -16,6 +16,7 @@ from airflow_handoff._request.runner import QuestionChange, RequestRunner
 from airflow_handoff._results.drafts import Draft, DraftUnavailable, RoundDrafts
 from airflow_handoff._results.encoding import prepare_for_xcom
 from airflow_handoff._results.held import HeldResult
+from airflow_handoff._results.key_order import restore_key_order
 from airflow_handoff._schema import keys
 from airflow_handoff.compat import secrets
 from airflow_handoff.exceptions import InvalidQuestion
@@ -67,6 +68,8 @@ class Reviser:
         review = None
         if takes_review(runner.policy.callables["revise"]):
             result, edits = self._apply_valid_edits(state, edits)
+            if state.result is not None:
+                restore_key_order(result, state.result)
             comments = list_comments(state, verdict.votes)
             review = Review(result, state.question.filled_in(edits), comments, self._bind_arguments())
             verdict = _record_passed_edits(state, verdict, edits)
@@ -229,6 +232,7 @@ class ResultReviser(Reviser):
             state = self._held_result.store_corrections(state, get_default_values(state.question.form))
         for secret in self._held_result.recover_secrets(state):
             secrets.mask_in_logs(secret)
+        self._held_result.keep_excluded_rows(state)
         return super().start_next_round(state, verdict)
 
     def _call_revise(self, state: RequestState, comment: str | None, review: Review | None) -> object:

@@ -39,7 +39,7 @@ def build_search_text(table: ShownTable, content: bytes) -> str:
 
 def summarize_table(review: TableReview) -> ShownTable:
     """Add the counts, the sums, the first changes and the first rows to a table's description."""
-    changes = list(review.compare_patches(Patch(), review.patch))
+    changes = list(review.compare_outcomes(Patch(), review.patch))
     rows = list(review.released.values())[:_PREVIEW_ROWS]
     while (
         len(preview := rendering.render_rows(review.columns, rows, ENGLISH, review.table.key_columns))

@@ -218,22 +218,20 @@ class PatchedTable:
             if selected.cells
         }
 
-    def list_excluded_rows(self, authors: Mapping[str, str | None]) -> list[dict[str, Any]]:
-        """List the excluded rows. A dictionary keeps its Python values, and other rows become JSON values."""
-        exclusions = []
+    def describe_excluded_rows(self, authors: Mapping[str, str | None]) -> dict[str, dict[str, Any]]:
+        """Return the items of ``excluded`` by key. Only dictionaries keep their Python values."""
+        exclusions = {}
         for key in self.review.keys:
             if key not in self.patch.excluded:
                 continue
             row = self._get_excluded_row(key)
             key_values = [row[name] for name in self.table.key_columns]
-            exclusions.append(
-                {
-                    "key": key_values[0] if len(key_values) == 1 else key_values,
-                    "row": row,
-                    "reason": self.patch.excluded[key],
-                    "by": authors.get(key),
-                }
-            )
+            exclusions[key] = {
+                "key": key_values[0] if len(key_values) == 1 else key_values,
+                "row": row,
+                "reason": self.patch.excluded[key],
+                "by": authors.get(key),
+            }
         return exclusions
 
     def _get_excluded_row(self, key: str) -> Row:
