@@ -223,6 +223,9 @@ bench-open-pages: $(DEV_ENV)
 	$(if $(CHECKOUT),,$(error Name the checkout to compare with: make bench-open-pages CHECKOUT=PATH))
 	@$(BIN)/python -m benchmarks.open_pages "$(CHECKOUT)"
 
+bench-shared-queue: $(DEV_ENV)
+	@$(BIN)/python -m benchmarks.shared_queue $(ARGS)
+
 bench-start-check: $(FAB_ENV)
 	@$(FAB_BIN)/python -m benchmarks.start_check $(ARGS)
 
@@ -233,6 +236,6 @@ bench-batch-shapes: $(FAB_ENV)
 	@$(FAB_BIN)/python -m benchmarks.batch_shapes
 
 .PHONY: features evidence $(BENCHMARKS) bench-answers bench-open-pages bench-request-page bench-start-check \
-	bench-batch-shapes bench-files
+	bench-batch-shapes bench-files bench-shared-queue
 
 include scripts/release.mk
