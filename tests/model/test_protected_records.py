@@ -1,4 +1,4 @@
-"""Only an Op can change the XComs and state store entries from which Handoff decides."""
+"""Only an Op can change the XComs of a Dag with a request, and the results of ``once()``."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.model.generated import endpoints
 
 from airflow_handoff.compat.versions import HAS_TASK_STATE_STORE
 from airflow_handoff.decorators import ask, once
-from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalSummaryOperator
+from airflow_handoff.operators.hitl import ApprovalOperator
 
 needs_state_store = pytest.mark.skipif(not HAS_TASK_STATE_STORE, reason="no task state store")
 
@@ -76,31 +76,19 @@ def test_setting_turns_the_guard_off(airflow, configure):
     assert write_xcom(run, "bob", "review", "remark", 1) == (201, 200)
 
 
-def test_xcoms_of_other_tasks_are_protected_only_if_handoff_reads_them(airflow):
+def test_user_cannot_change_any_xcom_of_a_dag_with_a_request(airflow):
     def build():
-        first = standard.ApprovalOperator(task_id="first", subject="Pay?")
-        second = ApprovalOperator(task_id="second", subject="Pay?", distinct_from=["first"])
-        add_step("total") >> first >> second
-        [second, add_step("counted")] >> ApprovalSummaryOperator(task_id="summary") >> pay("A")
-        standard.ApprovalOperator(task_id="unrelated", subject="Pay?")
+        total = task(task_id="total")(lambda: 42)()
+        total >> ApprovalOperator(task_id="ask", subject="Pay?") >> pay(total)
+        add_step("unrelated")
 
     run = Payments(airflow, build)
-    protected = [
-        ("first", "return_value"),
-        ("first", "handoff"),
-        ("counted", "handoff"),
-        ("summary", "remark"),
-    ]
-    for task_id, key in protected:
-        assert write_xcom(run, "bob", task_id, key, 1) == (403, 403), (task_id, key)
-    editable = [
-        ("first", "remark"),
-        ("total", "return_value"),
-        ("unrelated", "return_value"),
-        ("pay", "handoff"),
-    ]
-    for task_id, key in editable:
-        assert write_xcom(run, "bob", task_id, key, 1) == (201, 200), (task_id, key)
+    run.answer("ask", "Approve")
+    for task_id, key in (("total", "return_value"), ("unrelated", "remark"), ("pay", "handoff")):
+        assert write_xcom(run, "bob", task_id, key, 4200) == (403, 403), (task_id, key)
+    run.clear("pay")
+    assert run.paid == [42, 42]
+    assert write_xcom(run, "olaf", "unrelated", "remark", 1) == (201, 200)
     assert write_xcom(run, "bob", "missing", "handoff", 1) == (404, 404)
 
 

@@ -126,7 +126,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "protected-records",
             ("server.middleware.records", "server.middleware.guarded_call"),
             "Looks up the task of each REST request that changes an XCom or the task state store.",
-            "Requires permission to edit Variables to change the records from which Handoff decides.",
+            "Lets only an Op change a once() result, or an XCom in a Dag with a request.",
             setting="guards",
             routes=(f"POST {TASK}/xcomEntries", f"PATCH {TASK}/xcomEntries/{{xcom_key}}"),
             reach="shared",

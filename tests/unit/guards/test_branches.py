@@ -9,7 +9,7 @@ from airflow.providers.standard.operators.python import BranchPythonOperator, Sh
 from airflow.sdk import task
 from tests.unit.guards.dags import ONE, ask, ask_each, graph_of, step
 
-from airflow_handoff.hitl.guards import branches, clearing, evidence, protection
+from airflow_handoff.hitl.guards import branches, clearing, evidence
 from airflow_handoff.hitl.guards.start_check import StartCheck
 from airflow_handoff.hitl.guards.task_records import TaskRecords
 
@@ -108,17 +108,11 @@ def test_start_of_a_join(name):
     assert (denial.state if denial else "starts") == expected
 
 
-def test_only_the_record_of_a_branch_is_protected():
-    graph = build_graph(TWO_PATHS)
-    assert protection.is_xcom_protected(graph, "choose", "skipmixin_key")
-    assert not protection.is_xcom_protected(graph, "choose", "return_value")
-
-
 def test_a_branch_that_rejoins_before_the_approval_is_ignored():
     def build():
         Threshold(task_id="choose", python_callable=print) >> [step("a"), step("b")] >> ask(trigger_rule=ONE)
 
-    assert not protection.is_xcom_protected(graph_of(build), "choose", "skipmixin_key")
+    assert not branches.find_branches(graph_of(build))
 
 
 def build_instance(task_id, state="success", index=-1):

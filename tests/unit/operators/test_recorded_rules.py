@@ -11,7 +11,7 @@ from tests.unit.operators.site_settings import HOUR, SUBJECTS, build_task, list_
 from tests.unit.operators.test_site_settings import ROOT, start
 
 from airflow_handoff._airflow.supervisor.serialization import dump_dag
-from airflow_handoff.hitl.guards import forecast, protection
+from airflow_handoff.hitl.guards import forecast
 from airflow_handoff.hitl.guards.graph import UnreadableDag, read_graph
 from airflow_handoff.hitl.presentation.next_steps import describe_forecasts
 from airflow_handoff.hitl.state import RequestState
@@ -66,22 +66,13 @@ def read_sentence(graph, state, dag_version_id):
 
 @pytest.mark.parametrize("name", ["ApprovalOperator", pytest.param("approval", marks=pytest.mark.full)])
 @pytest.mark.parametrize("rule", RULES)
-def test_source_of_a_rule_is_upstream_and_protected(name, rule):
+def test_source_of_a_rule_is_upstream(name, rule):
     for way in ("argument", *list_ways(SUBJECTS[name])):
         if way == "group default_args":
             continue  # Airflow copies the source with its Dag, and then refuses the dependency.
         ask = build_task(SUBJECTS[name], way, RULES[rule], {})
         graph = read_dag_graph(ask)
         assert ("source" in graph.nodes["ask"].parents) == (way not in UNSEEN_WAYS), way
-        assert protection.is_xcom_protected(graph, "source", "return_value"), way
-        assert not protection.is_xcom_protected(graph, "other", "return_value"), way
-
-
-def test_respondents_of_an_earlier_task_are_protected():
-    for way in ("argument", *list_ways(APPROVAL)):
-        graph = read_dag_graph(build_task(APPROVAL, way, {"distinct_from": ["earlier"]}, {"groups": STAFF}))
-        assert protection.is_xcom_protected(graph, "earlier", "return_value"), way
-        assert not protection.is_xcom_protected(graph, "other", "return_value"), way
 
 
 @pytest.mark.slow
@@ -115,9 +106,6 @@ def test_dag_without_records_keeps_its_guards(version):
     path = ROOT / "tests" / "upgrade_fixtures" / "commit_9585d11d" / f"rules-{version}.json"
     graph = read_graph(json.loads(path.read_text()))
     nodes = graph.nodes
-    assert [name for name in nodes if not protection.is_xcom_protected(graph, name, "return_value")] == [
-        "subjects"
-    ]
     assert nodes["summary"].kind == "summary"
     assert nodes["reminded"].rules.may_have_quorum
     assert (nodes["strict"].rules.is_routing_known, nodes["strict"].rules.fail_on_reject) == (True, True)

@@ -1,4 +1,4 @@
-"""Require the permission to edit Variables for changes to the records from which Handoff decides.
+"""Require the permission to edit Variables to change an XCom in a Dag with a request, or a ``once()``.
 
 The simple auth manager and Keycloak let the User role edit XComs, and every auth manager lets it edit the
 task state store.
@@ -7,6 +7,7 @@ task state store.
 from __future__ import annotations
 
 import json
+import unicodedata
 from typing import Any, NamedTuple
 
 from fastapi import HTTPException
@@ -16,10 +17,9 @@ from starlette.responses import JSONResponse
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._schema import entries
+from airflow_handoff._schema import entries, keys
 from airflow_handoff._store import audit_log, dags, state_store
 from airflow_handoff._store.records import TaskKey
-from airflow_handoff.hitl.guards import protection
 from airflow_handoff.server.exchanges import replay_body
 from airflow_handoff.server.middleware.guarded_call import GuardedCall
 from airflow_handoff.server.services.lists import approval_keys
@@ -114,7 +114,7 @@ def _is_protected(call: GuardedCall, path: RecordPath) -> bool:
     if ti is None:  # Airflow returns 404.
         return False
     graph = call.read_run_graph(ti.dag_id, ti.run_id, ti.dag_version_id)
-    if path.is_xcom and graph and protection.is_xcom_protected(graph, ti.task_id, path.key or ""):
+    if path.is_xcom and graph:
         return True
     # This also finds a request that the Dag no longer has.
     is_request = approval_keys.has_handoff_instance(ti.dag_id, ti.run_id, ti.task_id)
@@ -123,15 +123,21 @@ def _is_protected(call: GuardedCall, path: RecordPath) -> bool:
     if not is_request and not (graph and ti.task_id in graph.nodes and graph.nodes[ti.task_id].kind):
         return False
     if path.key is not None:
-        return protection.is_state_key_protected(path.key)
+        return _normalize_key(path.key).startswith(keys.ONCE_RESULT)
     return state_store.may_have_once_results(ti.dag_id, ti.run_id, ti.task_id)
+
+
+def _normalize_key(key: str) -> str:
+    """Depending on its collation, MySQL ignores trailing spaces, case and accents."""
+    return unicodedata.normalize("NFKD", key).encode("ascii", "ignore").decode().strip().lower()
 
 
 def _describe_denial(path: RecordPath) -> str:
     if path.is_xcom:
         return (
-            f"Handoff decides from the XComs of {path.task_id} who approves, what runs or what it receives. "
-            "Clear the task with Downstream to run it again, or ask a user with permission to edit Variables."
+            f"Dag {path.dag_id} has a Handoff request, so its XComs can decide who approves and what runs. "
+            f"Clear {path.task_id} with Downstream to run it again, or ask a user with permission to edit "
+            "Variables."
         )
     return (
         f"The state store of {path.task_id} has Handoff's record of the once() calls that must not be "
