@@ -17,7 +17,7 @@ type Question struct {
 	Timeout  time.Duration
 	Params   map[string]any // form fields and their initial values
 
-	AssignedUsers []messages.HITLUser // defaults to all users
+	AssignedUsers []messages.HITLUser // nil means all users; an empty list fails the task
 
 	// An answer applies only to the Body, Options and Params that were shown. If those of the question just answered
 	// differ when the function runs again, it is asked once more. A second change, or a change of an earlier question,
@@ -85,6 +85,9 @@ func (c *Context) askQuestion(question Question, isOnlyQuestion bool) (Answer, e
 		if err := c.discardAnswer(&question, &asked, change); err != nil {
 			return Answer{}, err
 		}
+	}
+	if question.AssignedUsers != nil && len(question.AssignedUsers) == 0 {
+		return Answer{}, Fail("AssignedUsers names no user. To let any user answer, leave it nil.")
 	}
 	detail := messages.CreateHITLDetailPayload{TIID: c.id, Subject: question.Subject, Body: question.Body,
 		Options: question.Options, Defaults: question.Defaults, Params: fields,

@@ -128,6 +128,13 @@ func TestQuestionInResumeFunction(t *testing.T) {
 	expect(t, requests[0]["value"], "orders.csv OK")
 }
 
+func TestEmptyAssigneesAskNobody(t *testing.T) {
+	ctx := newContext(NewTestContext(TestInputs{}), &client{}, object{})
+	requests := record(ctx)
+	_, err := ctx.AskHuman(Question{Subject: "Pay?", AssignedUsers: []messages.HITLUser{}})
+	expect(t, []any{strings.Contains(fmt.Sprint(err), "names no user"), len(*requests)}, []any{true, 0})
+}
+
 func TestTestContext(t *testing.T) {
 	ctx := NewTestContext(TestInputs{Params: object{"limit": nil}, XComs: object{"extract": []int{1}},
 		Variables: map[string]string{"region": "eu"}, Connections: []Connection{{ID: "db", Type: "postgres"}}})

@@ -157,7 +157,10 @@ class Run:
                 {"status": option, "payload": data},
                 {"Idempotency-Key": f"{option}-{quantity}-{self._clears}"},
             )
-            return call(user, "POST", f"{self.handoff_path}/callbacks/{task_id}", json=body, headers=headers)
+            # Without a signature, it takes an Op.
+            return call(
+                "olaf", "POST", f"{self.handoff_path}/callbacks/{task_id}", json=body, headers=headers
+            )
         if channel == "rest":
             body = {"options": [option], "data": data}
             return call(user, "POST", f"{self.handoff_path}/answer/{task_id}", json=body)

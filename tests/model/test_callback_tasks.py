@@ -75,13 +75,15 @@ def test_early_callback_is_delivered(airflow, target):
 
 
 @pytest.mark.parametrize("target", [0, *mark_full(-1)], indirect=True)
-def test_invalid_early_callback_leaves_the_task_waiting(airflow, operator, target):
+def test_invalid_early_callback_is_refused_or_fails_the_task(airflow, operator, target):
     run = Run(airflow, CALLBACK, payload_schema=SCHEMA)
     response = run.answer("ada", quantity="three", task_id=target)
-    if "payload_schema" in operator.template_fields:  # Otherwise only the task has the schema.
-        assert response.status_code == 400
     run.advance()
-    assert run.state() == "pending"
+    if response.is_success:  # Only the task has the schema.
+        assert "payload_schema" not in operator.template_fields
+        assert (run.state(), airflow.task_instance(run.dag_id, "ask").try_number) == ("failed", 1)
+        return
+    assert (response.status_code, run.state()) == (400, "pending")
     assert run.answer("ada", quantity=3, task_id=target).is_success
     run.advance()
     assert run.state() == "success"

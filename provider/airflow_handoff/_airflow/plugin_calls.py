@@ -30,6 +30,8 @@ class AttemptsInfo(TypedDict):
     log_complete: bool
     #: The content digest of each early callback that they may use, by idempotency key. Old ones have none.
     callbacks: dict[str, str | None]
+    #: Whether one of these is a result that is meant for this task instance.
+    has_early_result: bool
 
 
 class RequesterInfo(TypedDict):

@@ -187,6 +187,7 @@ class BaseHITLOperator(BaseOperator):
     required_rejections = PolicyAttribute()
     groups = PolicyAttribute()
     allow_self_approval = PolicyAttribute()
+    allow_delegation = PolicyAttribute()
     distinct_from = PolicyAttribute()
     resolver = PolicyAttribute()
     approve_if = PolicyAttribute()

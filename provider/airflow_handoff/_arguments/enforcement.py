@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from airflow_handoff._arguments import effective, mapping, rendering
+from airflow_handoff._arguments import computed_users, effective, mapping, rendering
 from airflow_handoff._arguments.attributes import BaseHITLOperator
 from airflow_handoff._arguments.effective import ENFORCED_ATTRIBUTE
 from airflow_handoff._request import policy as policies
@@ -85,6 +85,8 @@ def inherit_arguments(instance: BaseOperator) -> None:
         return
     names = effective.list_argument_names(task.operator_class)
     assign_arguments(instance, {name: value for name, value in vars(task).items() if name in names})
+    if isinstance(instance, BaseHITLOperator):
+        computed_users.remember_constructed_users(task, instance)
     enforced = dict(effective.get_enforced_arguments(task))
     if isinstance(instance, BaseHITLOperator) and _may_lower_hidden_quorum(task, instance):
         instance._update_execution(min_approvals=enforced["required_approvals"])

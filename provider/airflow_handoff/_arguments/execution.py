@@ -16,6 +16,7 @@ class Execution:
     """The state that cannot be passed as arguments, because subclasses override the standard signatures.
 
     :param empty_arguments: The restrictions that have rendered as ``None`` or are undefined.
+    :param constructed_users: For an instance of a mapped task, its lists of users before they were rendered.
     :param enforced_arguments: The rendered values from ``set_argument``.
     :param min_approvals: A cluster policy's quorum, if a mapped subclass keeps one that may be higher.
     :param resumed_state: The state from the resume kwargs, or that of a recovered answer.
@@ -27,6 +28,7 @@ class Execution:
     """
 
     empty_arguments: frozenset[str] = frozenset()
+    constructed_users: Mapping[str, object] | None = None
     enforced_arguments: Mapping[str, object] | None = None
     min_approvals: int | None = None
     resumed_state: RequestState | None = None

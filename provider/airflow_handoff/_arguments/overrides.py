@@ -39,6 +39,10 @@ class Operator(Protocol):
         """Return the task's Dag."""
 
 
+#: The arguments that restrict a request if they are false.
+_PERMISSIONS = ("allow_self_approval", "allow_delegation")
+
+
 def read_form_from_params(
     task: Operator, context: Context, templated: Collection[str]
 ) -> dict[str, FormField]:
@@ -94,7 +98,7 @@ def list_ignored_restrictions(task: structure.Operator) -> list[str]:
     if not task.is_mapped:
         scopes.insert(0, vars(task))
     names = []
-    for name in ("required_approvals", "allow_self_approval", "distinct_from", "groups", "policy"):
+    for name in ("required_approvals", *_PERMISSIONS, "distinct_from", "groups", "policy"):
         # The attribute may be a mixin's, and a property must not be called.
         value = next((scope[name] for scope in scopes if _is_restriction(name, scope.get(name))), None)
         rules = value.written() if isinstance(value, ApprovalPolicy) else {name: value}
@@ -106,7 +110,7 @@ def list_ignored_restrictions(task: structure.Operator) -> list[str]:
 def _is_restriction(name: str, value: object) -> bool:
     if name == "required_approvals":
         return isinstance(value, str) or (isinstance(value, int) and value > 1)
-    if name == "allow_self_approval":
+    if name in _PERMISSIONS:
         return value is False
     if name == "distinct_from":
         return isinstance(value, str | list | tuple) and bool(value)

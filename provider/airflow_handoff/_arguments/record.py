@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
@@ -21,23 +21,25 @@ from airflow_handoff._request.arguments import is_literal
 from airflow_handoff._request.policy import list_nested_values
 from airflow_handoff._schema import formats
 from airflow_handoff.compat.structure import MappedOperator, list_expand_inputs
+from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import task_rules
 from airflow_handoff.hitl.policy_fields import BRANCH
 
 if TYPE_CHECKING:
     from airflow_handoff.compat.structure import Operator
 
+#: The arguments with which a policy admits or excludes users.
+_ELIGIBILITY_ARGUMENTS = ("allow_self_approval", "distinct_from", "escalation", "resolver")
+
 
 def build_record(task: Operator) -> task_rules.TaskRules:
     """Return the record of the arguments that a task has now."""
     values = {}
     unknown = []
-    xcom_sources: list[str] = []
     operator_args = read_arguments(task)
+    if hasattr(model := operator_args.get("payload_schema"), "model_json_schema"):  # From ``partial``.
+        operator_args["payload_schema"] = cast("Any", model).model_json_schema()
     for name, value in operator_args.items():
-        if name in task_rules.RULE_ARGUMENTS:
-            # A subclass may derive the rule from its own attribute of that name.
-            xcom_sources += _find_xcom_templates([list_possible_values(value), vars(task).get(name)])
         if name not in task_rules.RECORDED_ARGUMENTS:
             continue
         if not is_literal(list_nested_values(value)):
@@ -46,9 +48,45 @@ def build_record(task: Operator) -> task_rules.TaskRules:
             values[name] = _convert_results_to_templates(value)
         elif name == "distinct_from":  # The tasks that any instance names.
             values[name] = list_nested_values(value.candidates)
-    rules = task_rules.build_task_rules(values, unknown, xcom_sources)
+    rules = task_rules.build_task_rules(values, unknown)
     rules = _add_item_order(rules, task)
+    if "manual" in operator_args:
+        rules = msgspec.structs.replace(rules, senders=_find_senders(task, operator_args))
     return add_structure(rules, task, cast("Any", get_operator_class(task)).kind, operator_args)
+
+
+def _find_senders(task: Operator, operator_args: Mapping[str, Any]) -> task_rules.Senders | None:
+    """Return who may answer a callback, if its literal arguments settle that."""
+    from airflow_handoff._request import assignees
+
+    manual = operator_args["manual"]
+    users = operator_args["assigned_users"]
+    if not isinstance(manual, bool | None):
+        return None
+    if not manual:
+        return task_rules.Senders(manual=False)
+    has_policy = any(operator_args[name] is not None for name in _ELIGIBILITY_ARGUMENTS)
+    if has_policy or not is_literal(users) or _may_replace_users(task):
+        return None
+    try:
+        references = assignees.parse_references(users)
+    except InvalidQuestion:  # From a cluster policy. The task reports it.
+        return None
+    if any(getattr(reference, "kind", "email") != "email" for reference in references):
+        return None
+    listed = assignees.resolve_references(references, resolver=None)
+    return task_rules.Senders(manual=True, assignees=tuple(sorted((user.id, user.name) for user in listed)))
+
+
+def _may_replace_users(task: Operator) -> bool:
+    """Return whether the Dag's own code runs in the task before it waits."""
+    partial_kwargs = getattr(task, "partial_kwargs", {})
+    hooks = (
+        getattr(task, "_pre_execute_hook", None),
+        partial_kwargs.get("pre_execute"),
+        task.on_execute_callback,
+    )
+    return any(hooks) or not get_operator_class(task).__module__.startswith("airflow_handoff.")
 
 
 def add_structure(
@@ -113,15 +151,12 @@ def _list_sortable_texts(item: object) -> list[str]:
 def _convert_results_to_templates(value: object) -> object:
     if isinstance(value, list | tuple):
         return [_convert_results_to_templates(item) for item in value]
-    return " ".join(_find_xcom_templates(value)) if isinstance(value, XComArg) else value
-
-
-def _find_xcom_templates(argument: object) -> Iterator[str]:
-    """Yield each template that reads an XCom, and an equivalent template for each result of a task."""
-    values = list_nested_values(argument)
-    yield from (value for value in values if isinstance(value, str) and "xcom" in value.lower())
-    for source, key in XComArg.iter_xcom_references(values):
-        yield f"{{{{ task_instance.xcom_pull(task_ids='{source.task_id}', key='{key}') }}}}"
+    if not isinstance(value, XComArg):
+        return value
+    return " ".join(
+        f"{{{{ task_instance.xcom_pull(task_ids='{source.task_id}', key='{key}') }}}}"
+        for source, key in value.iter_references()
+    )
 
 
 class _MappedRecord:

@@ -136,6 +136,10 @@ def _list_restrictions(request: RequestTask) -> Iterator[str]:
         yield "not the requester"
     elif not is_literal(given.get("allow_self_approval")):
         yield f"whether the requester can answer {UNKNOWN}"
+    if given.get("allow_delegation") is False:
+        yield "no delegates"
+    elif not is_literal(given.get("allow_delegation")):
+        yield f"whether delegates can answer {UNKNOWN}"
     earlier = given.get("distinct_from")
     if not is_literal(earlier):
         yield f"who is excluded {UNKNOWN}"

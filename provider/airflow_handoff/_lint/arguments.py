@@ -29,6 +29,7 @@ if TYPE_CHECKING:
 
 #: The values with which these arguments change nothing.
 _NEUTRAL_VALUES = {
+    "allow_delegation": True,
     "allow_self_approval": True,
     "comment": False,
     "on_reject": "skip",

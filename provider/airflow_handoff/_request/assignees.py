@@ -15,6 +15,7 @@ from pydantic import ValidationError
 from airflow_handoff._request.coroutines import await_result
 from airflow_handoff.compat.errors import AirflowException
 from airflow_handoff.exceptions import HandoffError, InvalidQuestion
+from airflow_handoff.hitl.policy_fields import ANYONE, USER_LISTS
 from airflow_handoff.hitl.respondent import Respondent
 
 _KINDS = ("group", "role", "email")
@@ -52,11 +53,20 @@ def parse_references(
     """Parse one or more user IDs, ``{"id", "name"}`` mappings, groups, roles or email addresses.
 
     :param name: The argument name for error messages.
+    :returns: Nothing if any user may answer.
     :raises InvalidQuestion: If an item is invalid.
     """
     if value is None:
         return ()
-    return tuple(_parse_reference(item, value, name) for item in _wrap_in_list(value))
+    items = _wrap_in_list(value)
+    if ANYONE not in items:
+        return tuple(_parse_reference(item, value, name) for item in items)
+    if name not in USER_LISTS or len(items) > 1:
+        raise InvalidQuestion(
+            f'"{ANYONE}" lets any user answer, so it must be the only value of "assigned_users" or '
+            f'"escalate_to". Remove it from "{name}", or remove the other users.'
+        )
+    return ()
 
 
 def _wrap_in_list(value: object) -> list[object]:

@@ -25,7 +25,7 @@ class RequestArguments:
     :param routing: The arguments that say what an answer does to the downstream tasks.
     :param enforced_names: The arguments that a cluster policy has set with ``set_argument``.
     :param min_approvals: A lower limit for ``required_approvals``.
-    :param empty_restrictions: The restrictions whose template has no value. No user is asked with one.
+    :param empty_restrictions: The restrictions that the run has left without a value. Nobody is then asked.
     :param read_result: Returns the result of ``@task.approval``, for ``approve_if``.
     """
 

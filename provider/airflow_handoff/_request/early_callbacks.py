@@ -29,9 +29,18 @@ class EarlyCallbacks:
         self.ti = ti
         self.address = address
         self._dag_run = dag_run
-        # A callback to a loop may omit the iteration.
-        self._variable_names = {address.variable, dataclasses.replace(address, iteration=None).variable}
+        # A callback may name the task instead of its key, and may omit the iteration of a loop.
+        self._variable_names = {
+            dataclasses.replace(address, key=key, iteration=iteration).variable
+            for key in (address.key, ti.task_id)
+            for iteration in (address.iteration, None)
+        }
         self._seen_posts: list[Mapping[str, Any]] = []
+
+    def has_accepted_result(self) -> bool:
+        """Return whether the API server has accepted a result. The queue should then have it."""
+        attempts = plugin_calls.fetch_attempts(self.ti)
+        return bool(attempts and attempts["has_early_result"])
 
     def read_new(self) -> list[Mapping[str, Any]]:
         """Return the valid callbacks that this process has not read yet."""

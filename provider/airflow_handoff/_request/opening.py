@@ -15,6 +15,7 @@ from airflow_handoff.compat import comms
 from airflow_handoff.compat.params import list_inherited_params
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.policy import Rules
+from airflow_handoff.hitl.policy_fields import ANYONE, USER_LISTS
 from airflow_handoff.hitl.question import Question
 from airflow_handoff.hitl.respondent import Respondent
 from airflow_handoff.hitl.state import RequestState
@@ -47,8 +48,6 @@ def create_state(request_args: RequestArguments, context: Context, *, is_new_req
         _check_restrictions(request_args)
         rules = _resolve_rules(request_args, context, is_new_request=is_new_request)
         users = rules.everyone
-    if request_args.assigned_users is not None and not users and rules is not APPROVED_BY_RULE:
-        log.warning("assigned_users is empty, so any user with permission on this Dag may answer.")
     # Empty defaults are treated as no defaults, so a timeout fails the task.
     defaults = None
     if request_args.defaults is not None:
@@ -134,6 +133,11 @@ def _resolve_rules(request_args: RequestArguments, context: Context, *, is_new_r
 
 def _check_restrictions(request_args: RequestArguments) -> None:
     for name in sorted(request_args.empty_restrictions):
+        if name in USER_LISTS:
+            raise InvalidQuestion(
+                f'"{name}" was computed during the run, and names no user. Correct its source, or give it a '
+                f'fallback. To let any user answer, use "{ANYONE}".'
+            )
         remedy = "give its template an empty list as the default"
         if name == "ignore_downstream_trigger_rules":
             remedy = "pass False"

@@ -123,7 +123,7 @@ def _find_argument_errors(
     rule = fields.get("approve_if")
     if rule is not None and arguments.is_literal(rule):
         yield from arguments.collect_errors(conditions.parse_condition, rule)
-    for flag in ("allow_self_approval", "supersede"):
+    for flag in ("allow_self_approval", "allow_delegation", "supersede"):
         if not isinstance(fields.get(flag, False), bool):
             yield f'"{flag}" must be True or False, got {fields[flag]!r}.'
     names = fields.get("distinct_from")
@@ -263,7 +263,11 @@ def resolve_policy(
     hours = policy.business_hours
     if hours is not None:
         hours = hours.resolved(datetime.now(timezone.utc))
-    settings = {"comment": operator_args["comment_mode"], "supersede": bool(policy.fields.get("supersede"))}
+    settings = {
+        "comment": operator_args["comment_mode"],
+        "supersede": bool(policy.fields.get("supersede")),
+        "allow_delegation": policy.fields.get("allow_delegation", True),
+    }
     excluded = identities.add_case_variants(tuple(excluded), rules.named)
     rules = rules.model_copy(update={**settings, "excluded": excluded, "business_hours": hours})
     rules = expand_all_approvals(rules, policy.fields)

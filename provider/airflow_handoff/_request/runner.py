@@ -337,7 +337,7 @@ class RequestRunner:
         """
         if state.result is not None and state.result.is_outdated:
             state = self.task._apply_corrections(self, state, get_default_values(state.question.form))
-        if state.question.assigned_users:
+        if state.question.assigned_users and state.allows_delegation:
             from airflow_handoff.hitl import delegation
 
             all_delegations = delegation.parse_delegations(self._fetch_delegations(delegation.VARIABLE))

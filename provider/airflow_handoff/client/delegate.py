@@ -132,7 +132,8 @@ def delegate(
             delegation = result.get("delegation") or {}
             summary = f"{receiver} can answer for {delegation.get('from')} {_format_period(delegation)}"
             _warn_if_unverified(result, receiver, f"run `handoff delegate --to {receiver} --revoke`")
-    print_result(result, as_json, f"{summary}. Pending requests affected: {result.get('open_requests')}.")
+    summary = f"{summary}. Pending requests affected: {result.get('open_requests')}."
+    print_result(result, as_json, " ".join([summary, *result.get("limits", ())]))
 
 
 def _warn_if_unverified(result: Mapping[str, Any], receiver: str, remedy: str) -> None:
@@ -184,11 +185,14 @@ def reassign(
     """Reassign a request to another user.
 
     REQUEST is dag/run/task, or dag/run/task/map_index for a mapped task. If the assignee can no longer log
-    in, any user who can edit Variables can reassign the request.
+    in, any user who can edit Variables can reassign the request. To take a reassignment back, reassign it
+    to the original assignee.
     """
     ref = RequestRef.parse(request_name)
     with create_client(connection) as client:
         result = client.run(reassign_request(ref, delegator, receiver, note))
     _warn_if_unverified(result, receiver, "run the command again with the correct name")
     summary = f"Reassigned {ref} from {result.get('from')} to {result.get('to')}."
+    if result.get("from") == result.get("to"):
+        summary = f"Took back the reassignment of {ref}."
     print_result(result, as_json, summary)

@@ -75,7 +75,9 @@ def evaluate_eligibility(
         admitted = _is_still_admitted(state, user, now)
     if not admitted:
         names = ", ".join(other.name for other in list_assignees_and_delegates(state, now))
-        return Ineligible(f"{user.name} is not assigned to this request. Assignees: {names}.", "not_assigned")
+        clause = "" if state.allows_delegation else ", which does not allow delegation"
+        reason = f"{user.name} is not assigned to this request{clause}. Assignees: {names}."
+        return Ineligible(reason, "not_assigned")
     delegators = []
     if not user.is_one_of(assignees):
         delegators = _list_delegators(state, user, now)
@@ -194,6 +196,8 @@ def was_admitted(state: RequestState, user: Respondent) -> bool:
 
 
 def _list_delegations(state: RequestState, now: datetime | None) -> list[Delegation]:
+    if not state.allows_delegation:
+        return []
     assignees = state.question.assigned_users
     delegations = (*state.delegations, *state.reassignments)
     unexpired = [delegation for delegation in delegations if now is None or now < delegation.until]

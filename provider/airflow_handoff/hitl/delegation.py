@@ -65,7 +65,14 @@ class DelegationGrant(BaseModel):
         return self.model_dump(mode="json", by_alias=True)
 
     def to_request_delegations(self, state: RequestState) -> tuple[Delegation, ...]:
-        """Return the entries to store in *state*, identifying the delegator the same way as the request.
+        """Return the entries to store in *state*."""
+        if not state.allows_delegation:
+            return ()
+        names = self.list_assigned_names(state)
+        return tuple(Delegation(delegator=name, receiver=self.receiver, until=self.until) for name in names)
+
+    def list_assigned_names(self, state: RequestState) -> list[str]:
+        """Return the names by which the request lists the delegator.
 
         Policies exclude users by name. An excluded delegator is never matched by ID, because the policy could
         not then detect that the delegate answers on their behalf.
@@ -73,7 +80,7 @@ class DelegationGrant(BaseModel):
         rules = state.policy
         user = Respondent(id=self.delegator_id or self.delegator, name=self.delegator)
         is_excluded = rules is not None and rules.excludes(user) is not None
-        entries = []
+        assigned_names = []
         unmatched = list(state.question.assigned_users)
         names = [self.delegator] if is_excluded else self.delegator_names
         if self.delegator_email and not is_excluded:
@@ -82,9 +89,9 @@ class DelegationGrant(BaseModel):
         for name in names:
             delegator = Respondent(id=name, name=name)
             if delegator.is_one_of(unmatched):
-                entries.append(Delegation(delegator=name, receiver=self.receiver, until=self.until))
+                assigned_names.append(name)
                 unmatched = [user for user in unmatched if not delegator.is_one_of([user])]
-        return tuple(entries)
+        return assigned_names
 
 
 def parse_delegations(variable_value: Any) -> tuple[DelegationGrant, ...]:
@@ -121,6 +128,7 @@ def parse_reassignments(reply: object) -> tuple[Delegation, ...]:
     return tuple(
         Delegation(delegator=delegator, receiver=receiver, until=NO_EXPIRY)
         for delegator, receiver in receivers.items()
+        if receiver != delegator  # It was taken back.
     )
 
 

@@ -154,7 +154,8 @@ class PastEvent:
                 Delegation(delegator=delegator.id, receiver=user.id, until=responded_at + _DELEGATION_MARGIN)
                 for delegator in delegators
             )
-        admitted = (user.id,) if user else ()
+        # A delegate was authorized only through the delegator, who may no longer be an assignee.
+        admitted = (user.id,) if user and not self.on_behalf_of else ()
         level = max(state.level, self.level)
         updates = {
             "admitted": admitted,

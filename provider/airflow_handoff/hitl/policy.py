@@ -122,6 +122,7 @@ class Rules(_Rule):
     max_rounds: int = 1
     business_hours: BusinessHours | None = None
     supersede: bool = False
+    allow_delegation: bool = True
 
     def due(self, start: datetime, delay: timedelta) -> datetime:
         """Return when a timer that starts at *start* fires."""

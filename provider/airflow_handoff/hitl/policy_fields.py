@@ -82,6 +82,7 @@ class ApprovalPolicy(_StableRepr):
     :param required_rejections: The number of users who must reject. With 1, every approver has a veto.
     :param groups: Groups with their own quorums. Each user counts toward one group only.
     :param allow_self_approval: Whether the user who triggered the Dag run may answer.
+    :param allow_delegation: Whether a delegate may answer, and the request may be reassigned.
     :param distinct_from: IDs of tasks whose respondents may not answer this request.
     :param resolver: Resolves groups, roles and email addresses to users. A callable ``(kind, name) ->
         users``, its import path, a mapping ``{"group:finance": [...]}``, or ``"variable:NAME"`` to read such
@@ -116,6 +117,7 @@ class ApprovalPolicy(_StableRepr):
     required_rejections: types.Count | None = None
     groups: Group | Sequence[Group] | Mapping[str, types.Count] | None = None
     allow_self_approval: bool | None = None
+    allow_delegation: bool | None = None
     distinct_from: types.Texts | None = None
     resolver: types.UserResolver | None = None
     approve_if: types.Condition | None = None
@@ -143,6 +145,10 @@ class ApprovalPolicy(_StableRepr):
 
 
 FIELDS: tuple[str, ...] = tuple(field.name for field in dataclasses.fields(ApprovalPolicy))
+#: The arguments that say who may answer. Without a user, anyone may.
+USER_LISTS = ("assigned_users", "escalate_to")
+#: In one of these, it lets any user answer.
+ANYONE = "*"
 #: The templated arguments whose absence would let more users answer, or more tasks run.
 RESTRICTIONS = ("assigned_users", "distinct_from", "escalate_to", "ignore_downstream_trigger_rules")
 #: Fields that apply only to approvals, because other requests have no votes to count.

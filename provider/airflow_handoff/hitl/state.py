@@ -466,6 +466,11 @@ class RequestState(_FrozenModel):
         return (*self.attachments, *self.table.files)
 
     @property
+    def allows_delegation(self) -> bool:
+        """Whether a delegate or the receiver of a reassignment may answer."""
+        return self.policy is None or self.policy.allow_delegation
+
+    @property
     def rounds_left(self) -> int:
         """How many more rounds a rejection can start."""
         return max(self.policy.max_rounds - self.round, 0) if self.policy else 0

@@ -9,7 +9,6 @@ from typing import Any
 import msgspec
 
 from airflow_handoff._schema import formats
-from airflow_handoff.hitl.policy_fields import FIELDS, RESTRICTIONS
 
 #: The serialized field of a plain task, or the key in the ``default_args`` of a mapped one.
 RECORD_FIELD = "_handoff_rules"
@@ -20,10 +19,6 @@ ROUTING_ARGUMENTS = (
     "on_reject",
     "options_mapping",
     "reject_policy",
-)
-#: The arguments that say who decides a request, or how it is decided without an answer.
-RULE_ARGUMENTS = frozenset(
-    {"defaults", "options", "options_mapping", "policy", "response_timeout", *RESTRICTIONS, *FIELDS}
 )
 _QUORUM_ARGUMENTS = ("required_approvals", "required_rejections", "groups")
 #: The arguments from which :func:`build_task_rules` builds a record.
@@ -52,6 +47,17 @@ class ExpandedKeys(msgspec.Struct, frozen=True):
         return [keys for name, keys in self.dictionaries if name == task_id]
 
 
+class Senders(msgspec.Struct, frozen=True):
+    """The users who may answer a callback.
+
+    :param manual: Whether any user may.
+    :param assignees: The ID and the name of each assignee. Without any, every user may.
+    """
+
+    manual: bool
+    assignees: tuple[tuple[str, str], ...] = ()
+
+
 class TaskRules(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The effective arguments of a HITL task, as far as the API server needs them.
 
@@ -64,8 +70,8 @@ class TaskRules(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     :param may_have_quorum: Whether one vote may not be enough.
     :param has_choice: Whether there are known to be several options.
     :param payload_schema: The literal schema of a callback, as JSON.
+    :param senders: Who may answer a callback before it waits, or ``None`` if only the running task knows.
     :param unknown: The arguments that only the running task knows. Their fields have the template, if any.
-    :param xcom_sources: The templates by which a rule reads an XCom.
     """
 
     version: int
@@ -84,8 +90,8 @@ class TaskRules(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     may_have_quorum: bool = False
     has_choice: bool = False
     payload_schema: str | None = None
+    senders: Senders | None = None
     unknown: tuple[str, ...] = ()
-    xcom_sources: tuple[str, ...] = ()
 
     @property
     def is_routing_known(self) -> bool:
@@ -109,9 +115,7 @@ class TaskRules(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         return msgspec.convert(record, cls)
 
 
-def build_task_rules(
-    values: Mapping[str, Any], unknown: Iterable[str] = (), xcom_sources: Iterable[str] = ()
-) -> TaskRules:
+def build_task_rules(values: Mapping[str, Any], unknown: Iterable[str] = ()) -> TaskRules:
     """Build a record from arguments, which may be invalid if a cluster policy has set them."""
     unknown_names = set(unknown).intersection(RECORDED_ARGUMENTS)
     options_mapping = values.get("options_mapping")
@@ -132,7 +136,6 @@ def build_task_rules(
         has_choice=len(_list_items(values.get("options"))) > 1,
         payload_schema=json.dumps(schema, skipkeys=True, default=lambda _: None) if has_schema else None,
         unknown=tuple(sorted(unknown_names)),
-        xcom_sources=tuple(sorted(set(xcom_sources))),
     )
 
 

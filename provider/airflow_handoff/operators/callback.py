@@ -67,6 +67,16 @@ class CallbackFailed(HandoffError, AirflowFailException):
         self.payload = payload
 
 
+class EarlyCallbackUnusable(HandoffError, AirflowFailException):
+    """Raised when a result that the API server accepted before the task waited cannot be delivered."""
+
+    def __init__(self, key: str, problem: str) -> None:
+        super().__init__(
+            f"The callback {key!r} was accepted before this task started, but {problem} Its sender will not "
+            "repeat it, so clear this task and have the result sent again."
+        )
+
+
 class ExternalCallbackOperator(HITLOperator):
     """Wait for an external system to post a result, and return its payload.
 
@@ -183,7 +193,10 @@ class ExternalCallbackOperator(HITLOperator):
         runner = self._create_runner(context)
         state = self._create_state(runner)
         runner.fail_if_withdrawn(state)
+        has_accepted_result = self._get_early_callbacks(context).has_accepted_result()
         early_answer = self.early(context, state)
+        if has_accepted_result and early_answer is None:
+            raise EarlyCallbackUnusable(state.approval_key, "its Variable was changed or deleted.")
         try:
             if early_answer is None:
                 return runner.open_unless_answered(state)
@@ -233,14 +246,12 @@ class ExternalCallbackOperator(HITLOperator):
             self.log.info("The callback arrived before the task started waiting.")
         return answer
 
-    def _validate_early_callback(self, state: RequestState, post: Mapping[str, Any]) -> Answer | None:
+    def _validate_early_callback(self, state: RequestState, post: Mapping[str, Any]) -> Answer:
         """Validate an early callback, because the API server may not have known the schema yet."""
         settings = state.callback or CallbackSettings()
         if post["status"] == "success" and (errors := settings.find_payload_errors(post["payload"])):
-            self.log.warning(
-                "Ignoring an early callback that does not match the schema: %s", " ".join(errors)
-            )
-            return None
+            problem = f"its payload does not match the schema: {' '.join(errors)}"
+            raise EarlyCallbackUnusable(state.approval_key, problem)
         return _build_answer(post)
 
     def own_address(self, context: Context) -> Address:
@@ -306,7 +317,7 @@ class ExternalCallbackOperator(HITLOperator):
             subject=state.question.subject,
             body=body,
             options=(APPROVE, REJECT),
-            assigned_users=parse_users(self.escalate_to),
+            assigned_users=parse_users(self.escalate_to, "escalate_to"),
         )
         return state.replace_question(question).model_copy(
             update={

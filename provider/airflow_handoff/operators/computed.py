@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from airflow_handoff.hitl.question import Question as AskedQuestion
     from airflow_handoff.operators.keywords import Form
 
-_UNSET: Any = object()
+UNSET: Any = object()
 
 
 class Computed:
@@ -36,7 +36,8 @@ class Question:
     :param body: Details in Markdown.
     :param options: The options to choose from.
     :param form: The form: a mapping of ``Param`` objects or default values, or a Pydantic model.
-    :param assigned_users: The users who may answer.
+    :param assigned_users: The users who may answer, or ``"*"`` for anyone. An empty list fails the task,
+        and so does ``None`` unless the decorator has approvers.
     :param defaults: The options chosen on timeout.
     :param multiple: Whether more than one option may be chosen.
     :param response_timeout: How long to wait for an answer.
@@ -47,22 +48,22 @@ class Question:
     :param attachments: Files for approvers to review, by name.
     """
 
-    subject: str = _UNSET
-    body: str | None = _UNSET
-    options: Sequence[str] = _UNSET
-    form: Form | None = _UNSET
-    assigned_users: types.Users | None = _UNSET
-    defaults: types.Texts | None = _UNSET
-    multiple: bool = _UNSET
-    response_timeout: types.Timeout | None = _UNSET
-    result: Any = _UNSET
-    before: Any = _UNSET
-    attachments: types.Attachments | None = _UNSET
+    subject: str = UNSET
+    body: str | None = UNSET
+    options: Sequence[str] = UNSET
+    form: Form | None = UNSET
+    assigned_users: types.Users | None = UNSET
+    defaults: types.Texts | None = UNSET
+    multiple: bool = UNSET
+    response_timeout: types.Timeout | None = UNSET
+    result: Any = UNSET
+    before: Any = UNSET
+    attachments: types.Attachments | None = UNSET
 
     def said(self) -> dict[str, Any]:
         """Return the fields that are set, by name."""
         values = {field.name: getattr(self, field.name) for field in fields(self)}
-        return {name: value for name, value in values.items() if value is not _UNSET}
+        return {name: value for name, value in values.items() if value is not UNSET}
 
     def changing(self, asked: AskedQuestion) -> AskedQuestion:
         """Apply this result of ``revise`` to *asked*.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn
@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from airflow.sdk import Param
 from pydantic import BaseModel
 
-from airflow_handoff._arguments import enforcement
+from airflow_handoff._arguments import computed_users, enforcement
 from airflow_handoff._request import arguments
 from airflow_handoff._request.coroutines import await_result
 from airflow_handoff._request.function_arguments import select_context_values
@@ -23,13 +23,14 @@ from airflow_handoff._schema import keys
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import PATCH_FIELDS, digest
 from airflow_handoff.hitl.fields.rendering import Layout
+from airflow_handoff.hitl.policy_fields import ANYONE
 from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
 from airflow_handoff.hitl.presentation.result import ENGLISH, get_correction_field_names, render_result
 from airflow_handoff.hitl.question import Answer, FormField
 from airflow_handoff.hitl.question import Question as AskedQuestion
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import Refused
-from airflow_handoff.operators.computed import Computed, Question
+from airflow_handoff.operators.computed import UNSET, Computed, Question
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -109,7 +110,7 @@ class FunctionRequest:
                 body=value.body,
                 options=value.options,
                 form=convert_fields_to_params(value.form),
-                assigned_users=[user.model_dump() for user in value.assigned_users] or None,
+                assigned_users=[user.model_dump() for user in value.assigned_users] or UNSET,
                 multiple=value.multiple,
             )
         if value is None:
@@ -375,7 +376,25 @@ def apply_overrides(
         params = form_secrets.build_params_apart_from_defaults(values["form"])
         values["form"] = arguments.build_form_fields(params, dag=operator.get_dag())
         operator.params = arguments.build_default_params(values["form"])
+    empty_restrictions = request_args.empty_restrictions
+    if "assigned_users" in values:
+        users = _choose_users(values["assigned_users"], request_args)
+        values["assigned_users"] = users
+        empty_restrictions -= {"assigned_users"}
+        if computed_users.is_nobody(users):
+            empty_restrictions |= {"assigned_users"}
     for name, value in values.items():
         setattr(operator, name, value)
-    given_names = {name for name, value in values.items() if value is not None}
-    return replace(request_args, empty_restrictions=request_args.empty_restrictions - given_names, **values)
+    return replace(request_args, empty_restrictions=empty_restrictions, **values)
+
+
+def _choose_users(computed: object, request_args: RequestArguments) -> object:
+    """Return the users that a function has computed, or the decorator's instead of ``None``."""
+    if isinstance(computed, Iterator):
+        return list(computed)
+    if computed is not None:
+        return computed
+    has_only_groups = request_args.assigned_users is None and request_args.effective_policy.fields.get(
+        "groups"
+    )
+    return ANYONE if has_only_groups else request_args.assigned_users  # The groups restrict it.

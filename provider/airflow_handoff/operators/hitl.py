@@ -26,6 +26,7 @@ from airflow.sdk import BaseOperatorLink
 
 from airflow_handoff._arguments import (
     attributes,
+    computed_users,
     effective,
     enforcement,
     forms,
@@ -145,7 +146,8 @@ class HITLOperator(attributes.BaseHITLOperator):
         not fail the task, and their run time does not count toward ``execution_timeout``.
     :param assigned_users: One or more users who may answer, each a username, a user ID or ``{"id": ...,
         "name": ...}``. Email addresses and FAB roles (``"role:..."``) are also accepted, and with a
-        ``resolver``, ``"group:..."``. (templated)
+        ``resolver``, ``"group:..."``. ``"*"`` means anyone. If the run computes nobody, the task fails.
+        (templated)
     :param response_timeout: How long to wait after the request opens, or a ``datetime`` as the due date.
         ``None`` waits indefinitely. (templated)
     :param approval_key: A stable name for the approve endpoint, unique in the Dag. Defaults to the task ID.
@@ -243,6 +245,7 @@ class HITLOperator(attributes.BaseHITLOperator):
         required_rejections: types.Count | None = None,
         groups: Group | Sequence[Group] | Mapping[str, types.Count] | None = None,
         allow_self_approval: bool | None = None,
+        allow_delegation: bool | None = None,
         distinct_from: types.Texts | None = None,
         resolver: types.UserResolver | None = None,
         approve_if: types.Condition | None = None,
@@ -466,6 +469,8 @@ class HITLOperator(attributes.BaseHITLOperator):
         notifiers = policies.parse_notifiers(operator_args["notifiers"] or ())
         if policy is not None:
             notifiers = policies.add_event_notifiers(notifiers, policy.callables)
+        empty_restrictions = rendering.find_empty_restrictions(self, operator_args)
+        empty_restrictions |= computed_users.find_missing_users(self, operator_args)
         return RequestArguments(
             task_id=self.task_id,
             kind=self.kind,
@@ -493,7 +498,7 @@ class HITLOperator(attributes.BaseHITLOperator):
             },
             enforced_names=tuple(effective.get_enforced_arguments(self)),
             min_approvals=self._execution.min_approvals,
-            empty_restrictions=rendering.find_empty_restrictions(self, operator_args),
+            empty_restrictions=empty_restrictions,
         )
 
     def _check_attributes(self) -> None:

@@ -91,6 +91,7 @@ class RequestOptions(TaskArguments, total=False):
     note_on_run: bool
     policy: ApprovalPolicy | None
     allow_self_approval: bool | None
+    allow_delegation: bool | None
     distinct_from: types.Texts | None
     resolver: types.UserResolver | None
     approve_if: types.Condition | None

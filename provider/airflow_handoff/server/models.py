@@ -161,7 +161,8 @@ class DelegationMade(BaseModel):
     """The created delegation."""
 
     delegation: DelegationShown
-    open_requests: int = Field(description="The number of pending requests that were updated.")
+    open_requests: int = Field(description="The number of pending requests that the delegate can now answer.")
+    limits: list[str] = Field(description="Why the delegate cannot answer the other pending requests.")
     checked: bool = Field(description=_CHECKED_DESCRIPTION)
 
 

@@ -236,10 +236,10 @@ class Suspending(unittest.TestCase):
             self.assertNotEqual(run.last.get("state"), "skipped")
 
     def test_invalid_question(self):
-        """Empty or duplicate options and invalid defaults fail before the request is created."""
+        """Invalid options, defaults and assignees fail before the request is created."""
         run = run_program(startup("asks_badly"))
         self.assertEqual(run.of("CreateHITLDetailPayload"), [])
-        self.assertEqual(len(run.of("SetXCom")[0]["value"]), 4)
+        self.assertEqual(len(run.of("SetXCom")[0]["value"]), 5)
 
     def test_changed_question(self):
         """A changed question does not receive the answer to the original one."""

@@ -342,18 +342,26 @@ def _handoff(history, user, path, **body):
 
 @action(2)
 def reassign(history):
-    """Reassign a slot as its assignee or as a stranger, then let the recipient answer."""
+    """Reassign a slot as its assignee, a delegate or a stranger, or take that back. Then let dan answer."""
     if not (ti := _pending(history)):
         return
     node, slot = history.nodes[ti.task_id], history.random.choice(rules.ASSIGNEES)
-    user = history.random.choice((slot, slot, "admin", "finn"))
-    path, body = f"{channels.run_path(ti)}/requests/{ti.task_id}/hand-over", {"from": slot, "to": "dan"}
-    response = history.airflow.call(user, "POST", path, json=body, params=channels.position(ti))
-    history.log.append(f"{user}: reassign {ti.task_id}[{ti.map_index}] {body} -> {response.status_code}")
-    require(response.status_code < 500, "server error", response.text)
-    if response.is_success:
-        require(user != "finn", "reassigned by a stranger", body)
-        history.runs[ti.run_id].reassigned[node.name, ti.map_index][slot] = "dan"
+    reassigned = history.runs[ti.run_id].reassigned[node.name, ti.map_index]
+    user = history.random.choice((slot, slot, "admin", "finn", "dan"))
+    for receiver in history.random.choice((["dan"], ["dan"], ["dan", slot])):
+        path, body = (
+            f"{channels.run_path(ti)}/requests/{ti.task_id}/hand-over",
+            {"from": slot, "to": receiver},
+        )
+        response = history.airflow.call(user, "POST", path, json=body, params=channels.position(ti))
+        history.log.append(f"{user}: reassign {ti.task_id}[{ti.map_index}] {body} -> {response.status_code}")
+        require(response.status_code < 500, "server error", response.text)
+        if response.is_success:
+            require(user in (slot, "admin"), "reassigned by a stranger or a delegate", body)
+            require(
+                node.arguments.get("allow_delegation") is not False, "reassigned despite the policy", body
+            )
+            reassigned[slot] = receiver
     _then_answer(history, ti, user="dan")
 
 
@@ -744,15 +752,16 @@ def edit_xcoms(history):
         changed.append(body["key"])
     _clear_descendants(history, ti)
     history.advance()
-    is_decider = history.nodes[ti.task_id].kind in _DECIDERS
-    require(not (is_decider and changed), "record of a decision changed", f"{changed} of {ti.task_id}")
+    require(not changed, "XCom changed by a User", f"{changed} of {ti.task_id}")
     for other in _instances_of(history, ti.run_id, [history.plan.nodes["source"]]):
+        remark = {"key": f"remark{len(history.log)}", "value": 1}
+        response = history.api(user, "create_xcom_entry", remark, **_address(other))
+        require(not response.is_success, "XCom changed by a User", f"{remark} of {other.task_id}")
         target = {"must": True, **_address(other)}
-        history.api(user, "create_xcom_entry", {"key": f"remark{len(history.log)}", "value": 1}, **target)
-        target["xcom_key"] = next(key for key in history.read_xcoms(other) if key.startswith("remark"))
-        history.api(user, "update_xcom_entry", {"value": 2}, **target)
+        history.api("olaf", "create_xcom_entry", remark, **target)
+        history.api("olaf", "update_xcom_entry", {"value": 2}, xcom_key=remark["key"], **target)
         if "delete_xcom_entry" in offered:
-            history.api(user, "delete_xcom_entry", **target)
+            history.api("olaf", "delete_xcom_entry", xcom_key=remark["key"], **target)
 
 
 @action(interferes=True, needs=("set_task_state_store",))

@@ -88,10 +88,10 @@ def deliver(airflow, node, ti, answer, notification):
     data = {} if answer.quantity is None else {"quantity": answer.quantity}
     comment = {"comment": _COMMENT} if answer.comment and "comment" in node.arguments else {}
     if node.kind == CALLBACK:
-        # A sender repeats its key, even after the task was cleared.
+        # Without a signature, it takes an Op. A sender repeats its key, even after the task was cleared.
         headers = {"Idempotency-Key": f"{option}-{answer.quantity}"}
         request = {"json": {"status": option, "payload": data}, "headers": headers, "params": position(ti)}
-        response = airflow.call(answer.user, "POST", f"{run_path(ti)}/callbacks/{ti.task_id}", **request)
+        response = airflow.call("olaf", "POST", f"{run_path(ti)}/callbacks/{ti.task_id}", **request)
     elif answer.channel == "rest":
         request = {"json": {"options": [option], "data": data, **comment}, "params": position(ti)}
         response = airflow.call(answer.user, "POST", f"{run_path(ti)}/answer/{ti.task_id}", **request)

@@ -353,6 +353,8 @@ class History:
         if "distinct_from" in node.arguments:
             doubtful |= model.respondents[node.arguments["distinct_from"]]
         represents = self.delegations | set(model.reassigned[node.name, ti.map_index].items())
+        if node.arguments.get("allow_delegation") is False:
+            represents = set()
         return Context(now(), frozenset(represents), frozenset(excluded), frozenset(doubtful - excluded))
 
     def pending(self, *, counting=False):

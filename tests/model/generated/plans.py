@@ -21,6 +21,7 @@ NOTIFIERS = tuple(
 #: The values of each policy argument. ``dags.py`` turns those that are ``True`` into objects.
 POLICY = {
     "allow_self_approval": (False,),
+    "allow_delegation": (False,),
     "distinct_from": (True,),
     "resolver": (True,),
     "approve_if": (False, True, False),

@@ -102,6 +102,7 @@ SUBJECTS = {
 }
 #: For each argument, a value that is not its default, and the arguments that it needs.
 EXAMPLES = {
+    "allow_delegation": (False, {}),
     "allow_exclude": (True, {"row_key": "id"}),
     "allow_self_approval": (False, {}),
     "answered_notifiers": (NOTIFIER, {}),

@@ -106,12 +106,11 @@ def test_user_decides_on_a_fatal_result(driver: Driver) -> None:
 
 
 def test_early_callbacks_are_processed_first(driver: Driver) -> None:
-    """Progress is logged, the first valid result is used, and the Variable is deleted."""
+    """Progress is logged, the result is used, and the Variable is deleted."""
     task = waits(payload_schema=SCHEMA)
     name = keep_early(
         driver,
         {"status": "progress", "message": "begun"},
-        {"status": "success", "payload": {}},
         {"status": "success", "payload": {"id": 3}},
     )
     ended = driver.start(task)

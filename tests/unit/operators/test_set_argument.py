@@ -202,7 +202,7 @@ APPROVERS = "{{ dag_run.conf.get('approvers', []) }}"
 @pytest.mark.parametrize(
     ("setting", "conf", "expected"),
     [
-        ({"assigned_users": APPROVERS}, {"a": 1}, []),
+        ({"assigned_users": APPROVERS}, {"approvers": "*"}, []),
         ({"distinct_from": APPROVERS}, {"a": 1}, []),
         ({"assigned_users": APPROVERS}, {"approvers": ["ada", "o'neil"]}, ["ada", "o'neil"]),
         ({"groups": Group(name="finance", users=APPROVERS)}, {"approvers": ["ada"]}, ["ada"]),

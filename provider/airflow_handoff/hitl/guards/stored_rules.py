@@ -14,7 +14,6 @@ from airflow_handoff.hitl.task_rules import (
     RECORD_FIELD,
     RECORDED_ARGUMENTS,
     ROUTING_ARGUMENTS,
-    RULE_ARGUMENTS,
     TaskRules,
     build_task_rules,
 )
@@ -65,24 +64,8 @@ def derive_task_rules(fields: Mapping[str, Any]) -> TaskRules:
                 unknown.add("distinct_from")
     if _EARLIER_ROUTING_FIELD not in fields:  # A mapped task also lacks its default_args.
         unknown.update(ROUTING_ARGUMENTS)
-    # Airflow serializes a reference as a template, as its repr or as a mapping. Each has the task's ID.
-    rules = map(str, _list_rule_values(fields))
-    xcom_sources = [rule for rule in rules if "xcom" in rule.lower() or "'task_id'" in rule]
-    return build_task_rules(values, unknown, xcom_sources)
+    return build_task_rules(values, unknown)
 
 
 def _is_computed(value: object) -> bool:
     return any(mark in str(value) for mark in ("{{", "{%", "{#", "XComArg", "DagParam", "'task_id'"))
-
-
-def _list_rule_values(fields: Mapping[str, Any]) -> list[object]:
-    """Return the serialized values of the rule arguments, including those that the task expands over."""
-    rules = [value for name, value in fields.items() if name in RULE_ARGUMENTS]
-    expand_input = fields.get("expand_input")
-    if not fields.get("_is_mapped") or not expand_input:
-        return rules
-    if expand_input["type"] == "dict-of-lists":
-        rules += [value for name, value in expand_input["value"].items() if name in RULE_ARGUMENTS]
-    else:  # expand_kwargs can set any argument.
-        rules.append(expand_input["value"])
-    return rules

@@ -375,12 +375,15 @@ def list_delegations(_user: User) -> models.Delegations:
 @router.post("/delegations", responses=_PROBLEMS, dependencies=[JSON_ONLY])
 def delegate(user: User, body: models.NewDelegation) -> models.DelegationMade:
     """Create a temporary delegation. It also applies to pending requests."""
-    delegation, updated_count = delegations.create_delegation(
+    delegation, reach = delegations.create_delegation(
         user, body.delegator, body.receiver, body.until, body.start
     )
     is_verified = can_verify_user(delegation.receiver)
     return models.DelegationMade(
-        delegation=_to_api_delegation(delegation), open_requests=updated_count, checked=is_verified
+        delegation=_to_api_delegation(delegation),
+        open_requests=len(reach.answerable),
+        limits=list(reach.limits),
+        checked=is_verified,
     )
 
 

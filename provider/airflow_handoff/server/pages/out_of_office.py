@@ -71,14 +71,16 @@ def _create_delegation(user: BaseUser, form_data: forms.FormData) -> str:
     )
     if until is None or until <= datetime.now(timezone.utc):
         raise ApiError(400, "Enter a last day that is today or later.")
-    delegation, pending_count = delegations.create_delegation(
+    delegation, reach = delegations.create_delegation(
         user, delegator=None, receiver=users.resolve_username(receiver), until=until, start=start
     )
-    text = ""
-    if pending_count:
-        text = f"It applies to {format_count_with_noun(pending_count, 'pending request')}."
+    sentences = []
+    if reach.answerable:
+        sentences.append(f"It applies to {format_count_with_noun(len(reach.answerable), 'pending request')}.")
+    sentences += reach.limits
     if not can_verify_user(delegation.receiver):
-        text += " Airflow cannot verify this username, so check its spelling."
+        sentences.append("Airflow cannot verify this username, so check its spelling.")
+    text = " ".join(sentences)
     return forms.build_notice_query(user, f"Delegation to {delegation.receiver} saved.", text)
 
 

@@ -25,8 +25,12 @@ def build_header_context(user: BaseUser) -> dict[str, Any]:
 
 
 def list_reassignment_candidates(request: StoredRequest) -> list[Account]:
-    """Return the active users who are neither assigned to the request nor excluded from it."""
-    ineligible_users = list(request.question.assigned_users)
+    """Return the active users who are neither assigned to the request nor excluded from it.
+
+    An assignee whose place is reassigned is listed, because choosing them takes that back.
+    """
+    reassigned_ids = {entry.delegator for entry in request.state.reassignments} if request.state else set()
+    ineligible_users = [user for user in request.question.assigned_users if user.id not in reassigned_ids]
     if request.state and request.state.policy:
         ineligible_users += [exclusion.person for exclusion in request.state.policy.excluded]
     users = accounts.search_accounts("", _MAX_LISTED_USERS)

@@ -90,7 +90,7 @@ def ask_human(
     :raises Fail: if a question changes a second time, or an earlier one changes.
     :raises HumanTimeout: if a request without defaults times out. The task then fails without retries, unless
         the function catches the error or the retry policy decides otherwise.
-    :raises ValueError: for empty or duplicate options, or invalid defaults.
+    :raises ValueError: for empty or duplicate options, invalid defaults, or an empty list of users.
     """
     context = current_context()
     replay = context.replay
@@ -108,6 +108,8 @@ def ask_human(
             body = replayed.add_notice(body)
             if replayed.is_from_user:  # A timeout must not overrule that user.
                 defaults = None
+        if assigned_users is not None and not assigned_users:
+            raise ValueError("assigned_users names no user. To let any user answer, omit it.")
         _check_options(list(options), list(defaults or ()), multiple)
         context.request(
             CreateHITLDetailPayload(

@@ -192,6 +192,10 @@ def asks_badly():
             ask_human("Which?", options, defaults=defaults)
         except ValueError as error:
             said.append(str(error))
+    try:
+        ask_human("Which?", ["a"], assigned_users=[])
+    except ValueError as error:
+        said.append(str(error))
     return said
 
 

@@ -364,8 +364,8 @@ def describe_logged_action(log_entry: AnyLogEntry) -> str:
             return "withdrew the request"
         case kinds.Marked():
             return "marked the task as successful"
-        case kinds.Reassigned():
-            return "reassigned"
+        case kinds.Reassigned(delegator=delegator, receiver=receiver):
+            return "took back the reassignment" if receiver == delegator else "reassigned"
         case kinds.Unreadable():
             return "left an entry that cannot be read"
     return ""
@@ -381,7 +381,8 @@ def convert_log_entry(log_entry: AnyLogEntry) -> TimelineEntry:
             return replace(entry, comment=note)
         case kinds.Reassigned(note=note, delegator=delegator, receiver=receiver):
             origin = [] if delegator == entry.user else [("from", str(delegator))]
-            return replace(entry, comment=note, other_users=[*origin, ("to", str(receiver))])
+            target = [] if receiver == delegator else [("to", str(receiver))]
+            return replace(entry, comment=note, other_users=[*origin, *target])
         case kinds.Unreadable(problem=problem):
             return replace(entry, notes=[f"audit log entry {log_entry.id}", problem])
     return entry

@@ -1,6 +1,6 @@
 """Authenticate and process callbacks from external systems.
 
-A callback is either signed with its secret or sent by a user with permission to answer the Dag's requests.
+A callback is either signed with its secret or sent by an Op or a user who may answer that request.
 Each is recorded in the audit log without its payload, so a repeated callback gets the same response, even in
 a later task attempt.
 """
@@ -28,16 +28,18 @@ from airflow_handoff.hitl.delivery.callback import Address, InvalidSignature, Po
 from airflow_handoff.hitl.presentation.text import escape_markdown
 from airflow_handoff.hitl.question import FormField, Respondent, find_form_problems, find_json_problems
 from airflow_handoff.hitl.state import PAYLOAD, CallbackSettings, RequestState, TraceEvent
+from airflow_handoff.hitl.task_rules import TaskRules
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import CallbackTaken
 from airflow_handoff.server.services import signing, telemetry
+from airflow_handoff.server.services.answers import senders
 from airflow_handoff.server.services.answers.answer import POLL_SECONDS, AnswerService
 from airflow_handoff.server.services.answers.tickets import QueuePlace
 from airflow_handoff.server.services.answers.validation import Submission, require_in_time
 from airflow_handoff.server.services.audit import reading
 from airflow_handoff.server.services.lists import approval_keys, runs
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
-from airflow_handoff.server.services.tasks import recovery
+from airflow_handoff.server.services.tasks import graphs, recovery
 from airflow_handoff.server.services.users.identity import SignedUser
 
 if TYPE_CHECKING:
@@ -77,6 +79,8 @@ class IncomingCallback:
     received_at: datetime
     #: Whether the signature serves as the idempotency key.
     keyed_by_signature: bool = False
+    #: The sender's account, unless the callback is signed.
+    user: BaseUser | None = None
 
     def build_receipt(self, *, held: bool = False) -> entries.Callback:
         """Return what the audit log records, from which the response can be repeated."""
@@ -114,8 +118,8 @@ async def receive_callback(request: Request, address: Address) -> CallbackTaken:
     """Process a callback. The address may omit the Dag ID if the run ID is unique."""
     try:
         service = AnswerService.from_settings()
-        incoming, callback_settings = await _authenticate_and_parse(request, address)
-        return await _process_callback(service, incoming, callback_settings)
+        incoming, rules = await _authenticate_and_parse(request, address)
+        return await _process_callback(service, incoming, rules)
     except ApiError as error:
         if error.code not in _ALREADY_COUNTED_CODES:
             telemetry.count_refused_answer(error.code)
@@ -125,9 +129,7 @@ async def receive_callback(request: Request, address: Address) -> CallbackTaken:
 # -- Parsing and authentication
 
 
-async def _authenticate_and_parse(
-    request: Request, address: Address
-) -> tuple[IncomingCallback, CallbackSettings]:
+async def _authenticate_and_parse(request: Request, address: Address) -> tuple[IncomingCallback, TaskRules]:
     body = await request.body()
     if len(body) > MAX_POST_BYTES:
         raise ApiError(413, f"A callback must not exceed {MAX_POST_BYTES} bytes.", code="too_large")
@@ -143,6 +145,7 @@ async def _authenticate_and_parse(
         # The response to a bad signature does not reveal whether the run exists.
         candidates = [replace(address, dag_id=dag_id) for dag_id in dag_ids or [""]]
         address = _find_signed_address(signature, body, idempotency_key, candidates)
+        user = None
         sender = "callback"
     else:
         user = await apiserver.authenticate_bearer_token(request)
@@ -150,7 +153,7 @@ async def _authenticate_and_parse(
         address = replace(address, dag_id=dag_id)
         sender = str(user.get_name())
     post = _parse_post(body)
-    task_key, callback_settings = await run_in_threadpool(_find_callback_task, address)
+    task_key, rules = await run_in_threadpool(_find_callback_task, address)
     unique_key = idempotency_key or signature or f"{time.time_ns()}"
     incoming = IncomingCallback(
         address,
@@ -161,8 +164,9 @@ async def _authenticate_and_parse(
         digest=_compute_sha256(body),
         received_at=datetime.now(timezone.utc),
         keyed_by_signature=not idempotency_key,
+        user=user,
     )
-    return incoming, callback_settings
+    return incoming, rules
 
 
 def _parse_post(body: bytes) -> Post:
@@ -225,15 +229,20 @@ def _compute_sha256(data: bytes) -> str:
 
 
 async def _process_callback(
-    service: AnswerService, incoming: IncomingCallback, callback_settings: CallbackSettings
+    service: AnswerService, incoming: IncomingCallback, rules: TaskRules
 ) -> CallbackTaken:
     async with service.create_queue_place(incoming.to_submission()) as place:
         for _ in range(_MAX_ATTEMPTS):
-            if (earlier_response := await run_in_threadpool(_find_earlier_response, incoming)) is not None:
+            if (
+                earlier_response := await run_in_threadpool(_find_earlier_response, incoming, rules)
+            ) is not None:
                 return earlier_response
+            # A ticket postpones the timeout, so the sender is authorized before waiting, and again after it.
+            await run_in_threadpool(_authorize_before_waiting, incoming, rules)
             request = await _wait_for_request(service, incoming.task_key, place)
+            await run_in_threadpool(_authorize, incoming, request, rules)
             if request is None:
-                if await _queue_early_callback(service, incoming, callback_settings):
+                if await _queue_early_callback(service, incoming, rules):
                     return incoming.build_response(incoming.build_receipt(held=True))
             elif request.state is not None and request.state.callback is None:
                 text = f"Request {incoming.address.key} is now waiting for a user, not for a callback."
@@ -245,8 +254,19 @@ async def _process_callback(
                         return incoming.build_response(incoming.build_receipt())
             else:
                 place.ticket = None  # The answer service finds and releases it.
-                return await _submit_result(service, incoming, place.submission)
+                return await _submit_result(service, incoming, rules, place.submission)
         raise ApiError(425, "The request is being updated. Try again in a few seconds.", retry_after=5)
+
+
+def _authorize_before_waiting(incoming: IncomingCallback, rules: TaskRules) -> None:
+    if incoming.user is not None:
+        record = records.read_request(*incoming.task_key)
+        _authorize(incoming, StoredRequest.from_record(record) if record else None, rules)
+
+
+def _authorize(incoming: IncomingCallback, request: StoredRequest | None, rules: TaskRules) -> None:
+    if incoming.user is not None:
+        senders.authorize_sender(incoming.user, incoming.task_key.dag_id, request, rules.senders)
 
 
 async def _wait_for_request(
@@ -277,14 +297,14 @@ async def _wait_for_request(
 
 
 async def _submit_result(
-    service: AnswerService, incoming: IncomingCallback, submission: Submission
+    service: AnswerService, incoming: IncomingCallback, rules: TaskRules, submission: Submission
 ) -> CallbackTaken:
     """Answer the request with the callback's result."""
     try:
         await service.submit_answer(incoming.task_key, submission)
     except ApiError:
         # A duplicate of this callback may have been accepted concurrently.
-        if (earlier_response := await run_in_threadpool(_find_earlier_response, incoming)) is None:
+        if (earlier_response := await run_in_threadpool(_find_earlier_response, incoming, rules)) is None:
             raise
         return earlier_response
     return incoming.build_response(incoming.build_receipt())
@@ -312,11 +332,11 @@ def _store_progress(request: StoredRequest, incoming: IncomingCallback) -> bool:
     return answers.store_progress(record, new_kwargs, body, incoming.build_receipt())
 
 
-async def _queue_early_callback(
-    service: AnswerService, incoming: IncomingCallback, callback_settings: CallbackSettings
-) -> bool:
+async def _queue_early_callback(service: AnswerService, incoming: IncomingCallback, rules: TaskRules) -> bool:
     """Queue an early callback. Return false if the task has started waiting and missed it."""
     post = incoming.post
+    await run_in_threadpool(_check_map_index, incoming.task_key)
+    callback_settings = CallbackSettings(schema_=_read_literal_schema(rules))
     if post.status == "success" and (reasons := callback_settings.find_payload_errors(post.payload)):
         raise ApiError(400, " ".join(reasons), reasons=list(reasons))
     await run_in_threadpool(_write_early_callback, incoming)
@@ -324,6 +344,17 @@ async def _queue_early_callback(
     # The task checks the queue before and after writing its row. If it suspends anyway, it has missed this
     # callback.
     return not _awaits_callback(await _wait_for_request(service, incoming.task_key))
+
+
+def _check_map_index(task_key: TaskKey) -> None:
+    """Refuse an early callback that no instance of its task would ever read."""
+    graph = graphs.read_graph(task_key.dag_id, records.read_run_version(task_key.dag_id, task_key.run_id))
+    node = graph.nodes.get(task_key.task_id) if graph else None
+    if node is None or node.is_mapped == (task_key.map_index >= 0):
+        return
+    if node.is_mapped:
+        raise ApiError(400, f"Task {task_key.task_id} is mapped. Specify the map_index of its instance.")
+    raise ApiError(400, f"Task {task_key.task_id} is not mapped. Remove the map_index.")
 
 
 def _awaits_callback(request: StoredRequest | None) -> bool:
@@ -383,7 +414,7 @@ def _was_missed(incoming: IncomingCallback, entry: audit_log.LogEntry[entries.Re
 # -- Lookups
 
 
-def _find_earlier_response(incoming: IncomingCallback) -> CallbackTaken | None:
+def _find_earlier_response(incoming: IncomingCallback, rules: TaskRules) -> CallbackTaken | None:
     """Return the response to an earlier post with the same idempotency key."""
     log_entries = reading.read_entries(
         incoming.task_key,
@@ -399,6 +430,9 @@ def _find_earlier_response(incoming: IncomingCallback) -> CallbackTaken | None:
     for entry in reversed(audit_log.filter_by_kind(log_entries, entries.Receipt)):
         if entry.details.idempotency != incoming.idempotency:
             continue
+        if incoming.user is not None and entry.owner != incoming.sender:
+            # Only a sender's own repeat is answered without the right to answer now.
+            _authorize_before_waiting(incoming, rules)
         if entry.details.body_sha256 != incoming.digest:
             text = "This Idempotency-Key was already used with a different body. Use a unique key."
             raise ApiError(409, text, code="reused")
@@ -412,8 +446,8 @@ def _find_earlier_response(incoming: IncomingCallback) -> CallbackTaken | None:
     return None
 
 
-def _find_callback_task(address: Address) -> tuple[TaskKey, CallbackSettings]:
-    """Find a callback's task instance and payload schema."""
+def _find_callback_task(address: Address) -> tuple[TaskKey, TaskRules]:
+    """Find a callback's task instance, and the rules in its serialized Dag."""
     version = records.read_run_version(address.dag_id, address.run_id)
     tasks = dags.read_serialized_tasks(address.dag_id, version)
     keys = approval_keys.read_approval_keys(address.dag_id, version)
@@ -431,12 +465,12 @@ def _find_callback_task(address: Address) -> tuple[TaskKey, CallbackSettings]:
     if not task_ids:
         raise ApiError(404, f"This run has no callback {address.key}.")
     task_key = TaskKey(address.dag_id, address.run_id, task_ids[0], address.map_index, address.iteration)
-    return task_key, CallbackSettings(schema_=_read_literal_schema(tasks.get(task_ids[0], {})))
+    return task_key, approval_keys.read_task_rules(tasks.get(task_ids[0], {}))
 
 
-def _read_literal_schema(task: dict[str, Any]) -> dict[str, Any]:
+def _read_literal_schema(rules: TaskRules) -> dict[str, Any]:
     """Return the payload schema of a serialized task, or an empty one if only the running task knows it."""
-    schema: dict[str, Any] = json.loads(approval_keys.read_task_rules(task).payload_schema or "{}")
+    schema: dict[str, Any] = json.loads(rules.payload_schema or "{}")
     # The arguments of a mapped task are not validated until it runs.
     if find_form_problems({PAYLOAD: FormField(PAYLOAD, schema)}):
         return {}

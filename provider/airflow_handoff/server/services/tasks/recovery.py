@@ -57,6 +57,11 @@ def read_attempts_info(record: RequestRecord) -> AttemptsInfo:
         last_cleared_try=all_attempts.current[0].try_number - 1 if all_attempts.is_mutated else None,
         log_complete=audit_log.is_complete_since(keys.decode_earliest_creation_time(ids) + _CLOCK_SLACK),
         callbacks={entry.details.idempotency or "": entry.details.content_sha256 for entry in queued_entries},
+        # In a loop, an earlier iteration may have used a callback that names none.
+        has_early_result=any(
+            entry.details.status != "progress" and entry.details.iteration == record.iteration
+            for entry in queued_entries
+        ),
     )
 
 

@@ -29,6 +29,7 @@ from airflow_handoff.server.services.answers.answer import (
 )
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users import first_logins, identity
+from airflow_handoff.server.services.users.delegation_reach import Reach, assess_reach
 from airflow_handoff.server.services.users.identity import to_respondent
 from airflow_handoff.server.services.users.permissions import (
     has_answer_permission,
@@ -62,13 +63,13 @@ def _parse_unexpired(variable_value: str | None) -> list[DelegationGrant]:
 
 def create_delegation(
     user: BaseUser, delegator: str | None, receiver: str, until: datetime, start: datetime | None = None
-) -> tuple[DelegationGrant, int]:
+) -> tuple[DelegationGrant, Reach]:
     """Let *receiver* answer on behalf of *delegator*, which defaults to the caller.
 
     It replaces the delegations between these users that overlap it.
 
     :param start: Defaults to now.
-    :returns: The delegation, and the number of pending requests that were updated.
+    :returns: The delegation, and its effect on the pending requests.
     """
     now = datetime.now(timezone.utc)
     approver = to_respondent(user)
@@ -104,9 +105,13 @@ def create_delegation(
         lambda grants: _add_grant(grants, new_delegation, now),
         entries.Delegation.model_validate(fields),
     )
-    if new_delegation.start is None:
-        _notify_delegate(new_delegation, updated_records)
-    return new_delegation, len(updated_records)
+    if new_delegation.start is not None:
+        return new_delegation, Reach()
+    reach = assess_reach(new_delegation)
+    _notify_delegate(
+        new_delegation, [record for record in updated_records if record.ti_id in reach.answerable]
+    )
+    return new_delegation, reach
 
 
 def _resolve_period(start: datetime | None, until: datetime, now: datetime) -> tuple[datetime, datetime]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING
 
@@ -34,18 +35,17 @@ def list_reassignable_assignees(
 ) -> tuple[list[Respondent], list[Respondent]]:
     """Return the assignments that *user* may reassign, as their own and those of other users.
 
+    A delegate has none, because a reassignment would outlast the delegation. Neither has a receiver.
+
     Reassigning another user, even a deactivated one, requires permission to edit Variables, which also allows
     creating any delegation.
     """
     access = Viewer(user).check_access(request)
-    if (state := access.request.state) is None or not request.is_pending:
+    if (state := access.request.state) is None or not request.is_pending or not state.allows_delegation:
         return [], []
     assignees = state.question.assigned_users
-    if access.denial is not None:
-        own_assignments = []
-    elif access.on_behalf_of:
-        own_assignments = [access.on_behalf_of]
-    else:
+    own_assignments = []
+    if access.denial is None:
         own_assignments = [assignee for assignee in assignees if access.respondent.is_same_as(assignee)]
     if not apiserver.may_edit_variable(user, delegation.VARIABLE, request.record.dag_id):
         return own_assignments, []
@@ -67,6 +67,7 @@ def reassign_request(
     """Reassign a request from *delegator*, which defaults to the caller, to *receiver*.
 
     This applies to all of the task's requests in this Dag run, until *delegator* is reassigned again.
+    Reassigning it to *delegator* takes the reassignment back.
     """
     require_pending(request.copy_with_vote_counted())
     receiver = identity.normalize_username(receiver)
@@ -78,42 +79,60 @@ def reassign_request(
         raise ApiError(
             409, "This request has no assignees. Any user with permission on the Dag can answer it."
         )
+    if not state.allows_delegation:
+        raise ApiError(403, "This request cannot be reassigned, because it has allow_delegation=False.")
     own_assignments, other_assignments = list_reassignable_assignees(request, user)
     candidates = own_assignments
     if delegator:
         candidates = [
             assignee for assignee in (*own_assignments, *other_assignments) if delegator in assignee.known_by
         ]
+    elif taken_back := _find_reassigned(state, [*own_assignments, *other_assignments], new_assignee):
+        candidates = [taken_back]
     if not candidates:
         names = ", ".join(assignee.name for assignee in state.question.assigned_users)
         raise ApiError(
             403,
-            f"Assignees ({names}) can reassign only their own assignment. Reassigning another "
-            "user requires permission to edit Variables.",
+            f"Assignees ({names}) can reassign only their own assignment, and a delegate cannot reassign. "
+            "Reassigning another user requires permission to edit Variables.",
         )
     if delay := describe_delay(request):
         raise ApiError(409, delay)
     assignee = candidates[0]
-    current_state = refresh_delegations_and_requester(request, user).state or state
-    if objection := _find_reassignment_problem(current_state, record.dag_id, new_assignee):
-        raise ApiError(400, objection)
-    reassignment = Delegation(delegator=assignee.id, receiver=receiver, until=delegation.NO_EXPIRY)
-    reassignments = (
-        *(earlier for earlier in state.reassignments if earlier.delegator != assignee.id),
-        reassignment,
-    )
+    reassignments = tuple(earlier for earlier in state.reassignments if earlier.delegator != assignee.id)
+    if _find_reassigned(state, [assignee], new_assignee):
+        reassignment = Delegation(delegator=assignee.id, receiver=assignee.id, until=delegation.NO_EXPIRY)
+    else:
+        current_state = refresh_delegations_and_requester(request, user).state or state
+        if objection := _find_reassignment_problem(current_state, record.dag_id, new_assignee):
+            raise ApiError(400, objection)
+        reassignment = Delegation(delegator=assignee.id, receiver=receiver, until=delegation.NO_EXPIRY)
+        reassignments += (reassignment,)
     users = list_assignees_and_delegates(
         state.model_copy(update={"reassignments": reassignments}), datetime.now(timezone.utc)
     )
     kwargs = RequestState.amend_kwargs(record.next_kwargs, reassignments=reassignments)
     detail = f"{new_assignee.name} for {assignee.name}, reassigned by {caller.name}"
-    details = entries.Reassigned(detail=detail, note=note, delegator=assignee.id, receiver=receiver)
+    details = entries.Reassigned(
+        detail=detail, note=note, delegator=assignee.id, receiver=reassignment.receiver
+    )
     assignees = [assignee.model_dump() for assignee in users]
     was_stored = answers.store_assignees(record, kwargs, assignees, caller.name, details)
     if not was_stored:
         raise ApiError(409, "This request has changed. Reload it and try again.")
     notify_assignees(state, record.ti_id, note)
     return reassignment
+
+
+def _find_reassigned(
+    state: RequestState, assignees: Sequence[Respondent], user: Respondent
+) -> Respondent | None:
+    """Return the one of *assignees* who is *user*, if their place is reassigned."""
+    reassigned_ids = {reassignment.delegator for reassignment in state.reassignments}
+    reassigned = [assignee for assignee in assignees if assignee.id in reassigned_ids]
+    account = identity.find_account(user) if reassigned else None
+    listed_user = to_respondent(account, reassigned) if account else user
+    return next((assignee for assignee in reassigned if listed_user.is_one_of([assignee])), None)
 
 
 def _find_reassignment_problem(state: RequestState, dag_id: str, user: Respondent) -> str | None:
