@@ -7,6 +7,7 @@ import hashlib
 import pytest
 
 from tests.system.restored import FIXTURES, database, unpause
+from tests.upgrade_fixtures.v0_7_0.record import wait_for_question
 from tests.upgrade_fixtures.v0_8_0.record import answer_question
 from tests.upgrade_fixtures.v0_12_0.record import build_stack
 
@@ -88,8 +89,10 @@ def test_unchanged_question_without_strict_takes_its_answer(upgraded, task_id, e
     ("task_id", "expected"),
     [("changed", ["Recorded", "Approve", 4200]), ("changed_program", ["Approve", 4200])],
 )
-def test_changed_question_without_strict_finishes(upgraded, task_id, expected):
+def test_changed_question_without_strict_is_asked_again(upgraded, task_id, expected):
     """It had shown 42 EUR."""
+    answer(upgraded, "lenient", task_id, "Reject")
+    wait_for_question(upgraded, "lenient", task_id, "**Asked again.")
     answer(upgraded, "lenient", task_id, "Approve")
     assert wait_for_result(upgraded, "lenient", task_id) == expected
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 from dataclasses import fields
 from typing import TYPE_CHECKING, Any
 
@@ -37,16 +36,6 @@ _NEUTRAL_VALUES = {
     "required_rejections": 1,
     "supersede": False,
 }
-
-
-def find_lenient_conversation(request: RequestTask) -> Problems:
-    """A ``@task.asking`` does not set ``strict``."""
-    is_unset = request.decorator_name == "@task.asking" and request.arguments.get("strict") is None
-    if is_unset and "strict" not in request.function_code.names:
-        yield (
-            request.task,
-            f"An answer to {request.task_id} still applies if its question changes afterwards.",
-        )
 
 
 def find_ignored_attributes(request: RequestTask) -> Problems:
@@ -108,16 +97,14 @@ def find_uncalled_arguments(request: RequestTask) -> Problems:
 
 
 def find_invalid_condition(request: RequestTask) -> Problems:
-    """The function in ``approve_if`` has the wrong parameters, as in ``lambda result: ...``."""
+    """The function in ``approve_if`` has the wrong parameters, as in ``lambda invoice: ...``."""
     condition = request.arguments.get("approve_if")
     if not callable(condition) or is_uncalled_task(condition):
         return
     has_result = getattr(request.operator_class, "_withholds", False)
     if conditions.choose_call(condition, has_result=has_result) is None:
-        signature = inspect.signature(condition)
+        signature = conditions.describe_parameters(condition)
         yield request.task, f"{request.task_id} will fail, because approve_if takes {signature}."
-    elif inspect.isfunction(condition) and list(inspect.signature(condition).parameters)[:1] == ["result"]:
-        yield request.task, f"approve_if of {request.task_id} receives the context in its parameter result."
 
 
 def find_invalid_arguments(dag: CheckedDag) -> Problems:

@@ -140,11 +140,6 @@ CHECKS = (
         wiring.find_triggered_descendants,
     ),
     Check(
-        "asking-not-strict",
-        "Set strict=True to fail instead, or strict=False if that is harmless.",
-        arguments.find_lenient_conversation,
-    ),
-    Check(
         "inherited-timeout",
         "Set response_timeout if that is intended. Otherwise remove defaults, or set execution_timeout=None.",
         arguments.find_inherited_timeouts,

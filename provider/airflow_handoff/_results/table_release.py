@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from airflow_handoff._results import corrections, masking, table_files, transport
+from airflow_handoff._results import corrections, masking, table_files, transport, validated
 from airflow_handoff._results.rows import SelectedRow
 from airflow_handoff._results.table import ResultTable
 from airflow_handoff._results.values import build_diff
@@ -128,6 +128,10 @@ class PatchedTable:
                     f"row {selected.key!r}: column {name!r}: the correction would be lost, because the old "
                     "value is put back."
                 )
+            if change := validated.find_change(stored_row.get(name), value, released.get(name), (name,)):
+                shown_cells = self._mask_cells(selected, {name: released.get(name)}, not_secret=())
+                reason = validated.describe_change(change, shown_cells)
+                raise ValueError(f"row {selected.key!r}: column {change.name!r}: {reason}")
         new_columns = [
             name for name in released if name not in self.review.columns and name not in stored_row
         ]

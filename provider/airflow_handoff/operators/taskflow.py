@@ -101,7 +101,7 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
         self, runner: RequestRunner, state: RequestState, answer: Answer
     ) -> Sequence[str]:
         reasons = super()._find_answer_errors(runner, state, answer)
-        return reasons or self._create_request(runner).find_form_errors(answer)
+        return reasons or self._create_request(runner).find_form_errors(answer, state)
 
     def _build_return_value(
         self, runner: RequestRunner, state: RequestState, answer: Answer, standard_result: dict[str, Any]

@@ -176,7 +176,6 @@ MISTAKES = [
     ("ignored-answer", lambda fixed: pay(add_question().output) if fixed else add_question() >> pay()),
     ("never-asks", lambda fixed: ask(approve_if=step("risk") if fixed else step("risk") != "high") >> pay()),
     ("misspelled-default", lambda fixed: ask(default_args={"required_approval" + "s" * fixed: 2})),
-    ("asking-not-strict", lambda fixed: task.asking(task_id="ask", strict=fixed or None)(lambda: None)()),
     ("runs-after-rejection", lambda fixed: add_paths("ask cfo,", ignore_downstream_trigger_rules=fixed)),
     (
         "runs-after-rejection",
@@ -240,7 +239,7 @@ MISTAKES = [
     ),
     (
         "invalid-condition",
-        lambda fixed: build_review(approve_if=(lambda context, result: 0) if fixed else lambda result: 0)(),
+        lambda fixed: build_review(approve_if=(lambda result: 0) if fixed else lambda invoice: 0)(),
     ),
     (
         "invalid-argument",

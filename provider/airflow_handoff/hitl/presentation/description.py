@@ -154,13 +154,13 @@ class Description:
         if earlier.decision:
             subject = self.question.subject
             about_decision = describe_earlier_decision(earlier.decision, subject, zone, format_name)
-        return earlier.build_notice(about_decision)
+        return earlier.build_notice(about_decision, self.state)
 
     def summarize_earlier_decision(self, zone: tzinfo = timezone.utc) -> str:
         """Like :meth:`describe_earlier_decision`, for messages and signed links."""
         earlier = self.circumstances.earlier
         about_decision = summarize_earlier_decision(earlier.decision, zone) if earlier.decision else ""
-        return earlier.build_notice(about_decision)
+        return earlier.build_notice(about_decision, self.state)
 
     def describe_uncounted_answers(self, format_name: NameFormatter = str) -> str:
         """Return sentences about the answers that were not saved, or that a retry has not counted."""
