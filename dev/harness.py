@@ -59,6 +59,9 @@ class SupervisorDouble:
             kept["assigned_users"] = list(self.kept_people)
         return comms.HITLDetailRequestResult.model_validate(kept)
 
+    def _ValidateInletsAndOutlets(self, msg: Any) -> Any:
+        return comms.InactiveAssetsResult(inactive_assets=[])
+
     def _GetVariable(self, msg: Any) -> Any:
         if msg.key in self.variables:
             return comms.VariableResult(key=msg.key, value=self.variables[msg.key])

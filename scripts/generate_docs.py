@@ -74,7 +74,8 @@ def render_findings() -> str:
 
     sections = []
     for check in sorted(CHECKS, key=lambda check: check.name):
-        description = str((check.check_request or check.check_dag).__doc__).replace("``", "`")
+        function = check.check_request or check.check_dag or check.find_slips
+        description = " ".join(str(function.__doc__).replace("``", "`").split())
         logged = " The task's log reports it too." if check.check_request else ""
         sections.append(f"## {check.name}\n\n{description}{logged}\n\n**Remedy:** {check.remedy}\n")
     return "\n".join(sections)

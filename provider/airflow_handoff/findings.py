@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TypeVar
+from typing import Any, TypeVar
 
 __all__ = ["ignore_findings"]
 
@@ -12,6 +12,8 @@ _ATTRIBUTE = "_handoff_ignored_findings"
 
 def ignore_findings(task: _Task, *names: str) -> _Task:
     """Silence findings for one task, in ``handoff check``, in tests and in logs.
+
+    If a finding would fail a task, this also lets the Dag run as it is written.
 
     :param task: An operator of any provider, or the result of calling a decorated function.
     :param names: The names of the findings, such as ``"runs-after-rejection"``.
@@ -28,6 +30,8 @@ def ignore_findings(task: _Task, *names: str) -> _Task:
     return task
 
 
-def is_finding_ignored(task: object, name: str) -> bool:
-    """Return whether a finding is silenced for an operator."""
-    return name in vars(task).get(_ATTRIBUTE, ())
+def is_finding_ignored(task: Any, name: str) -> bool:
+    """Return whether a finding is silenced for an operator, or for the mapped task that has created it."""
+    dag = task.get_dag()
+    parsed_task = dag.task_dict.get(task.task_id, task) if dag else task
+    return name in vars(parsed_task).get(_ATTRIBUTE, ())

@@ -18,8 +18,8 @@ from airflow_handoff.operators.hitl import ApprovalOperator
 
 
 @pytest.mark.compat
-def test_plain_approval_makes_at_most_two_calls_more_than_the_standard_one(airflow, monkeypatch):
-    """These push its link and its outcome."""
+def test_plain_approval_makes_at_most_three_calls_more_than_the_standard_one(airflow, monkeypatch):
+    """These push its link, its outcome and its keys."""
     calls = []
     send_request = airflow.execution_api.request
 
@@ -38,7 +38,7 @@ def test_plain_approval_makes_at_most_two_calls_more_than_the_standard_one(airfl
     monkeypatch.setattr(airflow.execution_api, "request", record_call)
     standard_calls, handoff_calls = list_calls(standard.ApprovalOperator), list_calls(ApprovalOperator)
     assert standard_calls
-    assert len(handoff_calls) <= len(standard_calls) + 2, handoff_calls
+    assert len(handoff_calls) <= len(standard_calls) + 3, handoff_calls
 
 
 def build_steps(seconds):

@@ -135,16 +135,16 @@ def test_join_runs_after_an_approval(upgraded):
     assert wait_for_result(upgraded, "join_approved", "pay") == 420
 
 
-def test_rejection_before_a_join_finishes(upgraded):
+def test_rejection_stops_a_join(upgraded):
     """The join has the trigger rule ``none_failed_min_one_success``."""
     answer(upgraded, "join_rejected", "approve", "Reject")
-    upgraded.wait_tasks("join_rejected", "open", {"approve": "success", "prepare": "skipped"})
+    upgraded.wait_tasks("join_rejected", "open", {"approve": "failed", "pay": "upstream_failed"})
 
 
 @pytest.mark.parametrize(
-    ("dag_id", "option", "event_count"), [("outlet_approved", "Approve", 1), ("outlet_rejected", "Reject", 1)]
+    ("dag_id", "option", "event_count"), [("outlet_approved", "Approve", 1), ("outlet_rejected", "Reject", 0)]
 )
-def test_approval_with_an_outlet_finishes(upgraded, dag_id, option, event_count):
+def test_only_an_approval_emits_an_asset_event(upgraded, dag_id, option, event_count):
     """The event would start other Dags."""
     answer(upgraded, dag_id, "approve", option)
     assert wait_for_result(upgraded, dag_id, "approve")["chosen_options"] == [option]
@@ -157,15 +157,15 @@ def test_input_is_paid_if_nobody_has_corrected_it(upgraded):
     assert wait_for_result(upgraded, "correction", "pay_uncorrected") == 420
 
 
-def test_correction_that_no_task_reads_finishes(upgraded):
+def test_correction_that_no_task_reads_stops_the_payment(upgraded):
     """Ada had corrected 420 to 399."""
     answer(upgraded, "correction", "corrected", "Approve")
-    assert wait_for_result(upgraded, "correction", "corrected") == 399
+    upgraded.wait_tasks("correction", "open", {"corrected": "failed", "pay_corrected": "upstream_failed"})
 
 
-def test_item_that_was_not_replaced_is_deployed(upgraded):
+def test_only_the_item_that_was_not_replaced_is_deployed(upgraded):
     """Ada had approved eu, which is now asia."""
     unpause(upgraded, "replaced")
     upgraded.answer("replaced", "open", "region", "Approve", map_index=1, user="grace").raise_for_status()
-    upgraded.wait_tasks("replaced", "open", {("deploy", 1): "success"}, timeout=300)
+    upgraded.wait_tasks("replaced", "open", {("deploy", 0): "failed", ("deploy", 1): "success"}, timeout=300)
     assert upgraded.xcom("replaced", "open", "deploy", map_index=1) == "us"

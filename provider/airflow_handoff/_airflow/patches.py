@@ -135,7 +135,8 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "start-check",
             ("server.middleware.start_check", "server.middleware.fallback", "_store.starts"),
             "Checks `PATCH /execution/task-instances/.../run`. In other Dags, this adds one query.",
-            "Stops a task whose approval is pending, missing or rejected.",
+            "Stops a task whose approval is pending, missing or rejected. Tells the others that they can "
+            "push their keys in one call.",
             setting="start_check",
             routes=("PATCH /execution/task-instances/{task_instance_id}/run",),
             requires=(
@@ -187,7 +188,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "xcom-writes",
             ("server.middleware.worker_calls", "_airflow.plugin_calls"),
             "Acts on writes to reserved `handoff*` XCom keys.",
-            "Stores Dag run notes, request outcomes and `once()` results.",
+            "Stores Dag run notes, request outcomes, the keys of a result and `once()` results.",
             routes=(f"POST {_XCOM_PATH}",),
         ),
         Patch(

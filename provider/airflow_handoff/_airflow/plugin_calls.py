@@ -246,6 +246,16 @@ def read_back_object(ti: Any, sha256: str, size: int, timeout: float) -> str | N
     return problem
 
 
+def push_xcoms(ti: Any, values: Mapping[str, Any]) -> None:
+    """Push several XComs, in one call if the plugin can store them."""
+    if comms.has_start_variable(ti, XCom.BATCH) and not comms.has_custom_xcom_backend():
+        batch = {key: comms.serialize_xcom(value) for key, value in values.items()}
+        comms.push_to_database(ti, XCom.BATCH, batch)
+        return
+    for key, value in values.items():
+        ti.xcom_push(key=key, value=value)
+
+
 def add_run_note(ti: Any, text: str) -> None:
     """Append Markdown to the note of the Dag run."""
     comms.push_to_database(ti, XCom.RUN_NOTE, text)

@@ -23,8 +23,9 @@ class Execution:
     :param replayed_arguments: The arguments of the runner that has recovered that answer, or seen a timer.
     :param skips_tasks: Whether a decision skips tasks. It does not if a subclass bypasses
         ``execute_complete`` of the approval or branch class, as with the standard operators.
+    :param is_resumed: Whether the task has waited before, possibly as the standard provider's operator.
     :param has_outcome: Whether a request has been decided.
-    :param records: The XComs about that decision which are pushed only if a downstream task takes them.
+    :param records: The XComs about that decision which are pushed with the keys of the result.
     """
 
     empty_arguments: frozenset[str] = frozenset()
@@ -34,5 +35,6 @@ class Execution:
     resumed_state: RequestState | None = None
     replayed_arguments: RequestArguments | None = None
     skips_tasks: bool = False
+    is_resumed: bool = False
     has_outcome: bool = False
     records: Mapping[str, object] | None = None

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from airflow.sdk import BaseOperator, XComArg
 
+from airflow_handoff._arguments import spelling
 from airflow_handoff._arguments.effective import (
     PASSED_TIMEOUT_ATTRIBUTE,
     flatten_arguments,
@@ -98,9 +99,17 @@ def add_prerequisites(
 def keep_default_args(
     operator_class: type, partial_kwargs: dict[str, Any], default_args: Mapping[str, Any] | None
 ) -> None:
-    """Pass a task's own ``default_args`` to its instances. Airflow keeps only those of ``BaseOperator``."""
+    """Pass a task's own ``default_args`` to its instances. Airflow keeps only those of ``BaseOperator``.
+
+    Misspelled names are kept too, so that the task can report them.
+    """
     names = list_argument_names(operator_class, include_subclasses=True)
-    if kept := {name: value for name, value in (default_args or {}).items() if name in names}:
+    kept = {
+        name: value
+        for name, value in (default_args or {}).items()
+        if name in names or spelling.find_meant_argument(operator_class, name, names)
+    }
+    if kept:
         partial_kwargs["default_args"] = kept
 
 

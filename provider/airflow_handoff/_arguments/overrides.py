@@ -10,7 +10,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Protocol
 
-from airflow.sdk import Param
+from airflow.sdk import Param, XComArg
 
 from airflow_handoff._arguments.effective import get_operator_class, read_arguments
 from airflow_handoff._request import arguments
@@ -95,24 +95,43 @@ def read_form_from_serialized_params(task: Operator) -> dict[str, FormField]:
 def list_ignored_restrictions(task: structure.Operator) -> list[str]:
     """Return the attributes of a subclass that look like a restriction, but do not apply."""
     scopes: list[Mapping[str, Any]] = [vars(cls) for cls in get_operator_class(task).__mro__]
+    candidates = [
+        "required_approvals",
+        *_PERMISSIONS,
+        "distinct_from",
+        "groups",
+        "policy",
+    ]
     if not task.is_mapped:
         scopes.insert(0, vars(task))
+        candidates += ("assigned_users", "fail_on_reject")  # The constructor overwrites these.
     names = []
-    for name in ("required_approvals", *_PERMISSIONS, "distinct_from", "groups", "policy"):
+    for name in candidates:
         # The attribute may be a mixin's, and a property must not be called.
-        value = next((scope[name] for scope in scopes if _is_restriction(name, scope.get(name))), None)
+        value = next((scope[name] for scope in scopes if is_restriction(name, scope.get(name))), None)
         rules = value.written() if isinstance(value, ApprovalPolicy) else {name: value}
         if value is not None and read_arguments(task, rules) != rules:
             names.append(name)
     return names
 
 
-def _is_restriction(name: str, value: object) -> bool:
+def is_restricted(task: structure.Operator, name: str) -> bool:
+    """Return whether the argument of this name restricts a request, or may once it is rendered."""
+    if name == "policy":  # Another policy need not have the same rules.
+        return False
+    value = read_arguments(task, [name])[name]
+    return value is not None and (is_restriction(name, value) or not arguments.is_literal(value))
+
+
+def is_restriction(name: str, value: object) -> bool:
+    """Return whether an argument with this value lets fewer users decide, or fewer tasks run."""
     if name == "required_approvals":
         return isinstance(value, str) or (isinstance(value, int) and value > 1)
     if name in _PERMISSIONS:
         return value is False
-    if name == "distinct_from":
-        return isinstance(value, str | list | tuple) and bool(value)
+    if name in ("fail_on_reject", "ignore_downstream_trigger_rules"):
+        return value is True
+    if name in ("assigned_users", "distinct_from"):
+        return isinstance(value, str | list | tuple | Mapping | XComArg) and bool(value)
     items = value if isinstance(value, list | tuple) else [value]
-    return any(isinstance(item, Group | ApprovalPolicy) for item in items)
+    return name in ("groups", "policy") and any(isinstance(item, Group | ApprovalPolicy) for item in items)

@@ -16,12 +16,13 @@ from airflow_handoff._arguments.effective import (
     list_possible_values,
     read_arguments,
 )
-from airflow_handoff._request import dagchecks
+from airflow_handoff._request import dagchecks, dagwarnings
 from airflow_handoff._request.arguments import is_literal
 from airflow_handoff._request.policy import list_nested_values
 from airflow_handoff._schema import formats
 from airflow_handoff.compat.structure import MappedOperator, list_expand_inputs
 from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.findings import is_finding_ignored
 from airflow_handoff.hitl import task_rules
 from airflow_handoff.hitl.policy_fields import BRANCH
 
@@ -93,6 +94,8 @@ def add_structure(
     rules: task_rules.TaskRules, task: Operator, kind: str, operator_args: Mapping[str, Any]
 ) -> task_rules.TaskRules:
     """Return the record with the kind of the task, and the tasks that its branches mean in this Dag."""
+    if kind == "approval":
+        rules = _add_rejection_rules(rules, task, operator_args)
     may_branch_on_reject = "on_reject" in rules.unknown or (rules.on_reject or "").startswith(BRANCH)
     if kind != "branch" and not may_branch_on_reject:
         return msgspec.structs.replace(rules, kind=kind)
@@ -108,6 +111,25 @@ def add_structure(
         if (task_ids := find_tasks(task, name))
     )
     return msgspec.structs.replace(rules, kind=kind, branch_tasks=branch_tasks)
+
+
+def _add_rejection_rules(
+    rules: task_rules.TaskRules, task: Operator, operator_args: Mapping[str, Any]
+) -> task_rules.TaskRules:
+    """Return the record with what a serialized Dag does not reveal about the effect of a rejection."""
+    return msgspec.structs.replace(
+        rules,
+        unprotected_tasks=tuple(dagwarnings.list_tasks_that_fail_rejections(task, operator_args)),
+        intended_joins=tuple(list_intended_joins(task)),
+    )
+
+
+def list_intended_joins(task: Operator) -> list[str]:
+    """Return the downstream tasks that silence the finding ``runs-after-rejection``."""
+    dag = task.get_dag()
+    tasks = dag.task_dict if dag else {}
+    task_ids = {name for name, other in tasks.items() if is_finding_ignored(other, "runs-after-rejection")}
+    return sorted(task_ids and task_ids & task.get_flat_relative_ids(upstream=False))
 
 
 def _add_item_order(rules: task_rules.TaskRules, task: Operator) -> task_rules.TaskRules:

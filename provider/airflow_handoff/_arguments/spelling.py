@@ -7,7 +7,7 @@ import inspect
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 
-from airflow_handoff.suggestions import format_suggestion
+from airflow_handoff.suggestions import find_closest_match, format_suggestion
 
 
 @functools.lru_cache(maxsize=1024)
@@ -18,6 +18,13 @@ def list_accepted_arguments(operator_class: type) -> frozenset[str]:
         if "__init__" in vars(cls):
             names.update(inspect.signature(vars(cls)["__init__"]).parameters)
     return frozenset(names - {"self", "args", "kwargs"})
+
+
+def find_meant_argument(operator_class: type, name: str, candidates: Iterable[str]) -> str | None:
+    """Return the argument that a key of ``default_args`` misspells, if the operator does not accept it."""
+    if name in list_accepted_arguments(operator_class):
+        return None
+    return find_closest_match(name, candidates, cutoff=0.85)
 
 
 def suggest_argument(operator_class: type, name: str) -> str:

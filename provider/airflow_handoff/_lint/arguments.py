@@ -21,7 +21,6 @@ from airflow_handoff.compat.structure import MappedOperator
 from airflow_handoff.hitl.policy import FIELDS
 from airflow_handoff.hitl.policy_fields import APPROVAL_ONLY
 from airflow_handoff.hitl.question import APPROVE
-from airflow_handoff.suggestions import format_suggestion
 
 if TYPE_CHECKING:
     from airflow_handoff._lint.dag import CheckedDag
@@ -39,12 +38,37 @@ _NEUTRAL_VALUES = {
 
 
 def find_ignored_attributes(request: RequestTask) -> Problems:
-    """A subclass has an attribute such as ``required_approvals = 2``, which is not an argument."""
+    """Like :func:`find_replaced_attributes`, for the restrictions that nothing replaces."""
+    yield from _describe_attributes(request, is_lost=True)
+
+
+def find_replaced_attributes(request: RequestTask) -> Problems:
+    """A subclass has an attribute such as ``required_approvals = 2``, which is not an argument.
+
+    The task fails before it asks, unless the argument of that name restricts the request instead.
+    """
+    yield from _describe_attributes(request, is_lost=False)
+
+
+def _describe_attributes(request: RequestTask, *, is_lost: bool) -> Problems:
     if request.is_standard:
         return
     class_name = request.operator_class.__name__
     for name in overrides.list_ignored_restrictions(request.instance):
-        yield request.task, f"{request.task_id} ignores the attribute {name} of {class_name}."
+        # The constructor of a mapped task has yet to run, and may pass the attribute on.
+        if (request.instance.is_mapped or overrides.is_restricted(request.instance, name)) != is_lost:
+            yield request.task, f"{request.task_id} ignores the attribute {name} of {class_name}."
+
+
+def find_standard_outlets(dag: CheckedDag) -> Problems:
+    """An approval of the standard provider has ``outlets``, whose asset events a rejection emits too.
+
+    Handoff's approvals emit none after a rejection, unless you silence this finding for them.
+    """
+    for request in dag.requests:
+        skips = request.kind == "approval" and not request.arguments.get("fail_on_reject")
+        if request.is_standard and skips and request.task.outlets:
+            yield request.task, f"{request.task_id} emits the events of its outlets after a rejection too."
 
 
 def find_joined_names(request: RequestTask) -> Problems:
@@ -161,17 +185,37 @@ def _check_mapped_arguments(request: RequestTask, task: MappedOperator) -> Probl
 
 
 def find_misspelled_defaults(dag: CheckedDag) -> Problems:
-    """A key of ``default_args`` resembles an argument of a request, and no task in the Dag accepts it."""
-    operator_classes = {effective.get_operator_class(task) for task in dag.tasks} if dag.requests else set()
-    accepted = set(FIELDS).union(*map(spelling.list_accepted_arguments, operator_classes))
+    """A key of ``default_args`` resembles an argument of a request, and no task in the Dag accepts it.
+
+    If that argument is a restriction, such as ``required_approvals``, the task fails before it asks.
+    """
     for request in dag.requests:
-        for name in sorted(_list_default_names(request) - accepted):
-            if suggestion := format_suggestion(name, request.arguments, cutoff=0.85):
-                yield request.task, f"{request.task_id} ignores {name!r} in default_args{suggestion}"
+        yield from _describe_misspellings(request, is_restriction=False)
 
 
-def _list_default_names(request: RequestTask) -> set[str]:
-    return {*_read_inherited_arguments(request), *getattr(request.task, "_default_arg_names", ())}
+def find_misspelled_restrictions(request: RequestTask) -> Problems:
+    """Like :func:`find_misspelled_defaults`, for the keys that were meant to restrict a request."""
+    yield from _describe_misspellings(request, is_restriction=True)
+
+
+def _describe_misspellings(request: RequestTask, *, is_restriction: bool) -> Problems:
+    if isinstance(request.task, MappedOperator):
+        own_defaults = request.task.partial_kwargs.get("default_args") or {}
+    else:
+        own_defaults = getattr(request.task, "_given_default_args", {})
+    defaults = {**_read_inherited_arguments(request), **own_defaults}
+    for name in sorted(defaults.keys() - set(FIELDS)):
+        match = spelling.find_meant_argument(request.operator_class, name, request.arguments)
+        if match is None or _is_accepted_in_dag(request, name):
+            continue
+        applies = not request.is_standard and (request.kind == "approval" or match not in APPROVAL_ONLY)
+        if (applies and overrides.is_restriction(match, defaults[name])) == is_restriction:
+            yield request.task, f"{request.task_id} ignores {name!r} in default_args; did you mean {match!r}?"
+
+
+def _is_accepted_in_dag(request: RequestTask, name: str) -> bool:
+    operator_classes = {effective.get_operator_class(task) for task in request.dag.tasks}
+    return any(name in spelling.list_accepted_arguments(cls) for cls in operator_classes)
 
 
 def _read_inherited_arguments(request: RequestTask) -> dict[str, Any]:

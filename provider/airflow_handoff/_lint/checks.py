@@ -12,6 +12,7 @@ import msgspec
 from airflow_handoff._lint import arguments, joins, pulls, wiring
 from airflow_handoff._lint.tasks import Problems, RequestTask, read_request
 from airflow_handoff._request import conditions, dagwarnings
+from airflow_handoff._request.errors import WiringError
 from airflow_handoff.findings import is_finding_ignored
 
 if TYPE_CHECKING:
@@ -19,6 +20,8 @@ if TYPE_CHECKING:
     from airflow_handoff.compat.structure import Operator
 
 log = logging.getLogger(__name__)
+
+_CORRECTION_REMEDY = "Pass the approval's result, as in `pay(review(amount))`."
 
 
 class DagFinding(msgspec.Struct, frozen=True):
@@ -40,12 +43,14 @@ class Check(msgspec.Struct, frozen=True):
 
     :param check_request: Examines one request and its neighbors. A worker calls it too.
     :param check_dag: Examines the whole Dag.
+    :param find_slips: Like *check_request*, for the problems that fail the task before it asks.
     """
 
     name: str
     remedy: str
     check_request: Callable[[RequestTask], Problems] | None = None
     check_dag: Callable[[CheckedDag], Problems] | None = None
+    find_slips: Callable[[RequestTask], Problems] | None = None
 
     def build_findings(self, problems: Problems) -> Iterator[DagFinding]:
         """Yield a finding for each problem that its task does not silence."""
@@ -73,7 +78,7 @@ def _build_warning_check(name: str) -> Check:
 CHECKS = (
     Check(
         "missing-output",
-        "Pass its output, as in `pay(approve.output)`.",
+        "Pass its output, as in `pay(approve.output)`, or its task_id.",
         check_dag=wiring.find_missing_outputs,
     ),
     Check(
@@ -84,15 +89,8 @@ CHECKS = (
     ),
     Check(
         "nested-key",
-        'Pass only the first key, as in `pay(review()["deposit"])` or `pay(entry.output["params_input"])`, '
-        "and read the second in that task. For a form, you can also use `@task.hitl_entry(form=Model)` and "
-        '`entry()["amount"]`.',
+        'Pass only the first key, as in `pay(entry.output["params_input"])`, and read the second there.',
         check_dag=pulls.find_key_chains,
-    ),
-    Check(
-        "uncalled-approval",
-        "Pass its result, as in `pay(review())`.",
-        check_dag=wiring.find_uncalled_requests,
     ),
     Check(
         "protects-nothing",
@@ -101,7 +99,7 @@ CHECKS = (
     ),
     Check(
         "uncorrected-input",
-        "Pass the approval's result, as in `pay(review(amount))`.",
+        _CORRECTION_REMEDY,
         wiring.find_uncorrected_inputs,
     ),
     Check(
@@ -113,13 +111,13 @@ CHECKS = (
     Check(
         "never-asks",
         "Compare inside a task that returns a boolean, and pass its result to approve_if.",
-        check_dag=wiring.find_constant_conditions,
+        find_slips=wiring.find_constant_conditions,
     ),
     Check(
         "runs-after-rejection",
         "Keep its default trigger rule, with approve_if instead of a branch around the approval, or set "
-        "ignore_downstream_trigger_rules=True on the approval. After a later branch, use "
-        "none_failed_min_one_success. Give a report the trigger rule all_done.",
+        "fail_on_reject=True or ignore_downstream_trigger_rules=True on the approval. After a later branch, "
+        "use none_failed_min_one_success. Give a report the trigger rule all_done.",
         check_dag=joins.find_joins_after_rejection,
     ),
     Check(
@@ -149,11 +147,22 @@ CHECKS = (
         "Import the operator from airflow_handoff.operators.hitl.",
         check_dag=arguments.find_ignored_rules,
     ),
-    Check("misspelled-default", "Correct the name.", check_dag=arguments.find_misspelled_defaults),
+    Check(
+        "misspelled-default",
+        "Correct the name.",
+        check_dag=arguments.find_misspelled_defaults,
+        find_slips=arguments.find_misspelled_restrictions,
+    ),
+    Check(
+        "outlets-on-approval",
+        "Import Handoff's operator, or move them to a downstream task.",
+        check_dag=arguments.find_standard_outlets,
+    ),
     Check(
         "ignored-attribute",
         "Pass it as an argument to `super().__init__()`.",
-        arguments.find_ignored_attributes,
+        arguments.find_replaced_attributes,
+        find_slips=arguments.find_ignored_attributes,
     ),
     Check(
         "comma-in-assignee",
@@ -193,21 +202,54 @@ def check_dag(dag: CheckedDag) -> list[DagFinding]:
         if check.check_dag:
             findings += check.build_findings(check.check_dag(dag))
     for request in dag.requests:
+        for slip in _find_slips(request):
+            message = f"{slip.message} The task will fail."
+            findings.append(msgspec.structs.replace(slip, message=message))
         findings += check_request(request)
     return list(dict.fromkeys(findings))
+
+
+def _find_slips(request: RequestTask) -> Iterator[DagFinding]:
+    for check in CHECKS:
+        if check.find_slips:
+            yield from check.build_findings(check.find_slips(request))
+
+
+def _read_running_request(running_task: Operator) -> RequestTask | None:
+    """The running operator is a copy with rendered arguments."""
+    dag = running_task.get_dag()
+    parsed_task = dag.task_dict.get(running_task.task_id) if dag else None
+    request = read_request(parsed_task) if parsed_task else None
+    if request and request.task.is_mapped:
+        request.instance = running_task
+    return request
+
+
+def fail_for_slips(running_task: Operator) -> None:
+    """Raise :class:`WiringError` if a request would ask with fewer restrictions than its author has meant."""
+    request = _read_running_request(running_task)
+    if request and (slip := next(_find_slips(request), None)):
+        raise WiringError(
+            f"{slip.message} {slip.remedy} If this is intended, silence the finding {slip.name!r} with "
+            "ignore_findings."
+        )
+
+
+def fail_for_lost_correction(running_task: Operator) -> None:
+    """Raise :class:`WiringError` if the work after a corrected approval can only use its input."""
+    request = _read_running_request(running_task)
+    if request is None or wiring.may_pass_on_result(request):
+        return
+    for task, message in wiring.find_uncorrected_inputs(request):
+        if not is_finding_ignored(task, "uncorrected-input"):
+            raise WiringError(f"{message} {_CORRECTION_REMEDY} Then clear {request.task_id} to ask again.")
 
 
 def log_findings(running_task: Operator) -> None:
     """Write the findings of a request to its task's log. This never fails the task."""
     try:
-        # The running operator is a copy with rendered arguments.
-        dag = running_task.get_dag()
-        request = read_request(dag.task_dict[running_task.task_id]) if dag else None
-        if request is None:
-            return
-        if request.task.is_mapped:
-            request.instance = running_task
-        for finding in check_request(request):
+        request = _read_running_request(running_task)
+        for finding in check_request(request) if request else ():
             log.warning("%s: %s %s", finding.name, finding.message, finding.remedy)
     except Exception:
         log.debug("Cannot check task %s.", running_task.task_id, exc_info=True)

@@ -1,4 +1,7 @@
-"""Checks of the tasks in which the path through an approval meets a path around it."""
+"""Checks of the tasks in which the path through an approval meets a path around it.
+
+Every request imports this module, so the guards are imported where they are used.
+"""
 
 from __future__ import annotations
 
@@ -6,83 +9,87 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from airflow_handoff._lint.tasks import Problems
+from airflow_handoff.hitl.question import REJECT
 
 if TYPE_CHECKING:
     from airflow_handoff._lint.dag import CheckedDag
-    from airflow_handoff._lint.prediction import Prediction
-    from airflow_handoff.hitl.guards.consequences import Consequences
+    from airflow_handoff.hitl.guards.consequences import OpenRequest
+    from airflow_handoff.hitl.guards.evidence import InstanceDecision
     from airflow_handoff.hitl.guards.graph import Node
-
-_JOIN_RULES = ("none_failed", "none_failed_min_one_success", "one_success")
+    from airflow_handoff.hitl.guards.rejections import JoinFinder
 
 
 def find_joins_after_rejection(dag: CheckedDag) -> Problems:
-    """A join runs although a rejection has skipped all its parents on the approval's path."""
+    """A join would run although a rejection has skipped all its parents on the approval's path.
+
+    If its trigger rule is ``none_failed_min_one_success``, a rejection therefore fails the approval.
+    """
+    from airflow_handoff.hitl.guards import rejections
+
+    for run, rejection in _list_rejections(dag):
+        finder = rejections.JoinFinder(run)
+        task_id = run.node.task_id
+        for join in finder.iter_running_joins(run.follow_decision(rejection)):
+            name = join.task_id
+            reason = _explain_start(finder, join)
+            sentence = f"{name} runs after {task_id} is rejected, because {reason}."
+            if (
+                join.trigger_rule == rejections.STOPPED_JOIN_RULE
+                and name not in run.node.rules.intended_joins
+            ):
+                sentence = f"A rejection fails {task_id}. Otherwise {name} would run, because {reason}."
+            yield dag.tasks_by_id[name], sentence
+
+
+def _list_rejections(dag: CheckedDag) -> Iterator[tuple[OpenRequest, InstanceDecision]]:
+    """Yield each approval and summary whose rejection is known to skip tasks, with that decision."""
+    from airflow_handoff.hitl.guards import consequences, evidence, forecast, routing
+
     for prediction in dag.predictions:
-        if prediction.request.kind == "approval" and (rejection := prediction.options.get("Reject")):
-            event = f"after {prediction.request.task_id} is rejected"
-            yield from _find_running_joins(prediction, rejection, event, set())
+        node = prediction.node
+        is_known = node.rules.is_routing_known and not (prediction.request.is_standard and node.is_mapped)
+        if prediction.request.kind == "approval" and is_known:
+            rejection = forecast.simulate_approval(prediction.graph, node, node.rules).get(REJECT)
+            if rejection and rejection.routing:
+                yield prediction.run, rejection
+    if dag.graph is None:
+        return
+    for node in dag.graph.nodes.values():
+        if node.kind == "summary" and getattr(dag.tasks_by_id[node.task_id], "on_reject", None) == "skip":
+            rejection = evidence.InstanceDecision("success", routing.Routing(node.children))
+            yield consequences.OpenRequest(dag.graph, node), rejection
 
 
 def find_joins_after_timeout(dag: CheckedDag) -> Problems:
     """A join runs after ``on_timeout="skip"``, as if a branch had gone around the approval."""
+    from airflow_handoff.hitl.guards.rejections import JoinFinder
+
     for prediction in dag.predictions:
         task_id = prediction.request.task_id
-        if (
-            prediction.request.kind == "approval"
-            and prediction.timeout
-            and prediction.timeout.state == "skipped"
-        ):
-            event = f"if {task_id} gets no answer"
-            yield from _find_running_joins(prediction, prediction.timeout, event, {task_id})
+        timeout = prediction.timeout
+        if prediction.request.kind == "approval" and timeout and timeout.state == "skipped":
+            finder = JoinFinder(prediction.run)
+            for join in finder.iter_running_joins(timeout, {task_id}):
+                reason = _explain_start(finder, join)
+                sentence = f"{join.task_id} runs if {task_id} gets no answer, because {reason}."
+                yield dag.tasks_by_id[join.task_id], sentence
 
 
 def find_early_joins(dag: CheckedDag) -> Problems:
     """A join with ``one_success`` starts while the approval is waiting."""
+    from airflow_handoff.hitl.guards.rejections import JoinFinder
+
     for prediction in dag.predictions:
         request = prediction.request
-        for join in _list_joins(prediction, prediction.early_tasks if request.kind == "approval" else ()):
+        finder = JoinFinder(prediction.run)
+        for join in finder.iter_joins(prediction.early_tasks if request.kind == "approval" else ()):
             if join.trigger_rule == "one_success" and join.parents.isdisjoint(prediction.early_tasks):
-                reason = _explain_start(prediction, join)
+                reason = _explain_start(finder, join)
                 sentence = f"{join.task_id} runs before {request.task_id} is answered, because {reason}."
-                yield request.dag.task_dict[join.task_id], sentence
+                yield dag.tasks_by_id[join.task_id], sentence
 
 
-def _find_running_joins(
-    prediction: Prediction, consequences: Consequences, event: str, skipped_ids: set[str]
-) -> Problems:
-    for join in _list_joins(prediction, consequences.running):
-        path_parents = join.parents - _list_other_parents(prediction, join)
-        is_path_skipped = not path_parents.difference(skipped_ids, consequences.skipped)
-        if is_path_skipped and join.task_id not in prediction.early_tasks:
-            sentence = f"{join.task_id} runs {event}, because {_explain_start(prediction, join)}."
-            yield prediction.request.dag.task_dict[join.task_id], sentence
-
-
-def _list_joins(prediction: Prediction, task_ids: tuple[str, ...]) -> Iterator[Node]:
-    """Yield the joins that follow a branch, or have a parent upstream of the approval."""
-    for name in task_ids:
-        node = prediction.graph.nodes[name]
-        if node.trigger_rule not in _JOIN_RULES or node.kind == "summary":
-            continue
-        if node.arguments["_is_empty"] and not node.children:
-            continue
-        if prediction.follows_branch(node) or node.parents & prediction.upstream_ids:
-            yield node
-
-
-def _list_other_parents(prediction: Prediction, join: Node) -> set[str]:
-    """Return the parents that are not on the approval's path."""
-    approval_id = prediction.request.task_id
-    return {
-        name
-        for name in join.parents - {approval_id}
-        if approval_id not in prediction.graph.upstream_deciders[name]
-    }
-
-
-def _explain_start(prediction: Prediction, join: Node) -> str:
+def _explain_start(finder: JoinFinder, join: Node) -> str:
     if join.trigger_rule == "none_failed":
         return "its trigger rule none_failed accepts skipped tasks"
-    successful_ids = _list_other_parents(prediction, join) & prediction.successful_ids
-    return f"{min(successful_ids, default='another parent')} has succeeded"
+    return f"{min(finder.find_successful_parents(join), default='another parent')} has succeeded"

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from functools import cached_property
-
 from airflow_handoff._lint.tasks import RequestTask
 from airflow_handoff._lint.timeouts import predict_timeout_action
 from airflow_handoff._request.arguments import is_literal, to_string_list
 from airflow_handoff._request.expansion import build_index_matcher
-from airflow_handoff.hitl.guards import branches, forecast
-from airflow_handoff.hitl.guards.consequences import Consequences, OpenRequest, picks_paths
+from airflow_handoff.hitl.guards import forecast
+from airflow_handoff.hitl.guards.consequences import Consequences, OpenRequest
 from airflow_handoff.hitl.guards.evidence import InstanceDecision
-from airflow_handoff.hitl.guards.graph import Graph, Node
+from airflow_handoff.hitl.guards.graph import Graph
 from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.timeouts import TimeoutAction
 
@@ -26,15 +24,15 @@ class Prediction:
         self.graph = graph
         self.request = request
         self.node = graph.nodes[request.task_id]
-        self._run = OpenRequest(graph, self.node, own_item_ids=self._list_tasks_with_same_indexes())
-        self.assumed_branches = self._run.assumed_branches
-        self.early_tasks = self._run.early_tasks
+        self.run = OpenRequest(graph, self.node, own_item_ids=self._list_tasks_with_same_indexes())
+        self.assumed_branches = self.run.assumed_branches
+        self.early_tasks = self.run.early_tasks
         # What the standard provider skips for a mapped request depends on the version of Airflow.
         self._is_known = not (
             request.has_custom_routing or self.node.loop or (request.is_standard and self.node.is_mapped)
         )
         question = forecast.QuestionKind(request.kind, self._list_options(), can_be_revised=False)
-        forecasts = forecast.forecast_consequences(self._run, question) if self._is_known else {}
+        forecasts = forecast.forecast_consequences(self.run, question) if self._is_known else {}
         self.options = {
             option: forecasts.get(option) or self._follow_decision(None) for option in question.options
         }
@@ -43,32 +41,6 @@ class Prediction:
         self.timeout_options = action.options if action else ()
         #: ``None`` if the request has no deadline.
         self.timeout = self._follow_timeout(action) if action else None
-
-    @cached_property
-    def upstream_ids(self) -> set[str]:
-        """The tasks before the request."""
-        return self.graph.find_relatives(self.node.task_id, upstream=True)
-
-    def follows_branch(self, join: Node) -> bool:
-        """Return whether a branch goes around the request, or comes before a join after or beside it."""
-        if self._is_after_branch:
-            return True
-        ancestor_ids = self.graph.find_relatives(join.task_id, upstream=True)
-        other_ids = ancestor_ids - self.upstream_ids - {self.node.task_id}
-        return any(picks_paths(self.graph.nodes[name]) for name in other_ids)
-
-    @cached_property
-    def _is_after_branch(self) -> bool:
-        """Whether a branch or a short circuit can go around the request."""
-        plain_branches = branches.find_branches(self.graph).values()
-        return bool(self.assumed_branches) or any(
-            self.node.task_id in branch.approvals for branch in plain_branches
-        )
-
-    @property
-    def successful_ids(self) -> set[str]:
-        """The tasks that succeed while the request is waiting."""
-        return self._run.successful_ids
 
     def _list_tasks_with_same_indexes(self) -> list[str]:
         if not self.node.is_mapped:
@@ -86,8 +58,8 @@ class Prediction:
 
     def _follow_decision(self, decision: InstanceDecision | None) -> Consequences:
         if decision is None or not self._is_known:
-            return Consequences(uncertain=self._run.downstream_tasks)
-        return self._run.follow_decision(decision)
+            return Consequences(uncertain=self.run.downstream_tasks)
+        return self.run.follow_decision(decision)
 
     def _follow_timeout(self, action: TimeoutAction) -> Consequences:
         if action.state:

@@ -43,7 +43,10 @@ def list_unconnected_pullers(dag: CheckedDag) -> list[tuple[Operator, str]]:
 
 
 def find_key_chains(dag: CheckedDag) -> Problems:
-    """Two keys follow each other, as in ``review()["a"]["b"]``. Only ``handoff check`` finds this."""
+    """Two keys follow each other in a reference of Airflow's own, which keeps only the last one.
+
+    That is the ``output`` of a mapped or a standard operator. Only ``handoff check`` finds this.
+    """
     for task, first, second in dag.key_chains:
         if tasks.is_request(task):
             yield (

@@ -10,6 +10,7 @@ import functools
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
+import msgspec
 from airflow.sdk import TaskGroup, XComArg
 
 from airflow_handoff._arguments import effective, record
@@ -45,7 +46,12 @@ def _describe_task(task: Operator) -> dict[str, Any]:
         "is_setup": task.is_setup,
         "is_teardown": task.is_teardown,
         "_is_empty": task.inherits_from_empty_operator,
+        "outlets": bool(task.outlets),
     }
+    if hasattr(effective.get_operator_class(task), "_approval_summary"):
+        intended_joins = tuple(record.list_intended_joins(task))
+        rules = msgspec.structs.replace(task_rules.build_task_rules({}), intended_joins=intended_joins)
+        fields[task_rules.RECORD_FIELD] = rules.serialize()
     if isinstance(task, MappedOperator):
         fields |= {"_is_mapped": True, "_expand_input_attr": "input", "input": _describe_expand_input(task)}
     return fields
@@ -68,6 +74,9 @@ def _describe_request(request: RequestTask) -> dict[str, Any]:
     unknown = [name for name, value in values.items() if request.has_custom_routing or not is_literal(value)]
     rules = task_rules.build_task_rules(values, unknown)
     rules = record.add_structure(rules, request.task, request.kind, request.arguments)
+    if request.is_standard:  # Its rejection never fails because of a later task.
+        downstream_ids = tuple(request.task.get_flat_relative_ids(upstream=False))
+        rules = msgspec.structs.replace(rules, unprotected_tasks=(), intended_joins=downstream_ids)
     timeout = predict_timeout_action(request)
     can_end_unanswered = request.kind == "callback" or (timeout and not timeout.options)
     return {

@@ -15,6 +15,8 @@ if TYPE_CHECKING:
 
 #: An XCom, or the task instance as the argument of a macro or a filter.
 _XCOM_ACCESS = re.compile(r"xcom|\b(ti|task_instance)\b(?!\.)")
+#: What a reference to the result of a request becomes in an f-string.
+_RESULT_MACRO = re.compile(r"macros\.handoff\.result\('([^']+)'")
 _UNKNOWN = object()
 
 
@@ -30,8 +32,11 @@ class Pulls(NamedTuple):
 
 def find_pulls(dag: DAG, value: object) -> Pulls:
     """Return what a value pulls when it is rendered."""
-    if not isinstance(value, str) or not is_template(value) or not _XCOM_ACCESS.search(value):
+    if not isinstance(value, str) or not is_template(value):
         return Pulls()
+    request_ids = _RESULT_MACRO.findall(value)
+    if not _XCOM_ACCESS.search(value):
+        return Pulls(tuple(dict.fromkeys(request_ids)))
     try:
         template = dag.get_template_env().parse(value)
     except jinja2.TemplateSyntaxError:
@@ -42,6 +47,7 @@ def find_pulls(dag: DAG, value: object) -> Pulls:
         if isinstance(call.node, nodes.Getattr) and call.node.attr == "xcom_pull"
         for source in _list_sources(dag, call)
     ]
+    sources += request_ids
     task_ids = tuple(dict.fromkeys(source for source in sources if isinstance(source, str)))
     has_other_access = _XCOM_ACCESS.search(value.replace(".xcom_pull(", ".("))
     return Pulls(task_ids, is_complete=_UNKNOWN not in sources and not has_other_access)

@@ -8,12 +8,13 @@ from typing import TYPE_CHECKING
 
 from airflow.sdk import BaseOperator
 
+from airflow_handoff._arguments.effective import get_enforced_arguments, get_operator_class
 from airflow_handoff._lint import code, pulls, tasks
 from airflow_handoff._lint.tasks import Problems, RequestTask
 from airflow_handoff._request import dagchecks
-from airflow_handoff._request.arguments import is_template
+from airflow_handoff._request.arguments import is_literal, is_template
 from airflow_handoff._text import abbreviate_names
-from airflow_handoff.compat.structure import MappedOperator
+from airflow_handoff.compat.structure import MappedOperator, list_expand_inputs
 from airflow_handoff.hitl.policy_fields import CONTINUE
 from airflow_handoff.hitl.question import REJECT
 
@@ -28,12 +29,14 @@ _REPORTING_RULES = ("all_done", "all_done_setup_success", "all_failed", "all_ski
 
 
 def find_missing_outputs(dag: CheckedDag) -> Problems:
-    """A task takes a HITL operator instead of its output, as in ``pay(approve)``, which creates no edge."""
+    """A task takes a HITL operator instead of its output, as in ``pay(approve)``, which creates no edge.
+
+    Unless it is before or after the request, that task fails.
+    """
     for task, request in _list_unconnected_readers(dag):
-        yield (
-            task,
-            f"{task.task_id} does not wait for {request.task_id}, because it takes the operator itself.",
-        )
+        is_standard = not hasattr(get_operator_class(request), "_policy_arguments")
+        effect = f"does not wait for {request.task_id}" if is_standard else "will fail"
+        yield task, f"{task.task_id} {effect}, because it takes the operator {request.task_id} itself."
 
 
 def _list_unconnected_readers(dag: CheckedDag) -> list[tuple[Operator, Operator]]:
@@ -41,17 +44,9 @@ def _list_unconnected_readers(dag: CheckedDag) -> list[tuple[Operator, Operator]
         (task, value)
         for task, value in dag.inputs
         if isinstance(value, (BaseOperator, MappedOperator))
-        and tasks.is_request(value)
-        and value.task_id not in task.get_flat_relative_ids(upstream=True)
+        and tasks.get_request_kind(get_operator_class(value)) not in (None, "callback")
+        and dagchecks.runs_beside(task, value)
     ]
-
-
-def find_uncalled_requests(dag: CheckedDag) -> Problems:
-    """A task takes a decorated request that is never called, as in ``pay(review)``."""
-    for task, value in dag.inputs:
-        if tasks.is_uncalled_task(value) and tasks.get_request_kind(value.operator_class):
-            name = value.function.__name__
-            yield task, f"{task.task_id} runs without an answer, because it takes {name} without calling it."
 
 
 def find_idle_approvals(dag: CheckedDag) -> Problems:
@@ -102,18 +97,22 @@ def _does_work(task: Operator) -> bool:
     return task.trigger_rule not in _REPORTING_RULES and not task.inherits_from_empty_operator
 
 
-def find_constant_conditions(dag: CheckedDag) -> Problems:
-    """``approve_if`` is ``True`` and the Dag has an unconnected task, as after ``risk() != "high"``."""
-    unused = [task for task in dag.tasks if not task.downstream_task_ids and not tasks.is_request(task)]
-    for request in dag.requests:
-        if request.arguments.get("approve_if") is not True:
-            continue
-        if names := [task.task_id for task in unused if _is_only_called(task, request)]:
-            unused_names = abbreviate_names(names, 3)
-            yield (
-                request.task,
-                f"{request.task_id} never asks: approve_if is True, and nothing reads {unused_names}.",
-            )
+def find_constant_conditions(request: RequestTask) -> Problems:
+    """``approve_if`` is ``True`` and the Dag has an unconnected task, as after ``risk() != "high"``.
+
+    The task fails instead of approving.
+    """
+    if request.arguments.get("approve_if") is not True or "approve_if" in get_enforced_arguments(
+        request.task
+    ):
+        return
+    unused = (task for task in request.dag.tasks if not (task.downstream_task_ids or tasks.is_request(task)))
+    if names := [task.task_id for task in unused if _is_only_called(task, request)]:
+        unused_names = abbreviate_names(names, 3)
+        yield (
+            request.task,
+            f"{request.task_id} would never ask: approve_if is True, and nothing reads {unused_names}.",
+        )
 
 
 def _is_only_called(task: Operator, request: RequestTask) -> bool:
@@ -123,7 +122,10 @@ def _is_only_called(task: Operator, request: RequestTask) -> bool:
 
 
 def find_uncorrected_inputs(request: RequestTask) -> Problems:
-    """A task takes the input of an approval with ``edit`` or ``allow_exclude``, and none of its outputs."""
+    """A task takes the input of an approval with ``edit`` or ``allow_exclude``, and none of its outputs.
+
+    A correction then fails the approval, unless a later task can read its result or it has ``outlets``.
+    """
     if not (request.arguments.get("edit") or request.arguments.get("allow_exclude")):
         return
     input_ids = _find_input_ids(request.task)
@@ -134,13 +136,33 @@ def find_uncorrected_inputs(request: RequestTask) -> Problems:
         task = request.dag.task_dict[name]
         if task.trigger_rule in _REPORTING_RULES or tasks.may_read_output(task, request.task_id):
             continue
-        if input_ids & _find_input_ids(task) or _takes_any(task, constants):
+        if (
+            input_ids & _find_input_ids(task)
+            or _takes_any(task, constants)
+            or _shares_list(task, request.task)
+        ):
             yield (
                 task,
                 f"{name} takes the input of {request.task_id}, which lacks the approver's corrections.",
             )
         else:
             unvisited += sorted(task.downstream_task_ids.difference(unvisited))
+
+
+def may_pass_on_result(request: RequestTask) -> bool:
+    """Return whether a later task, or a Dag that an asset starts, can read the result of a request."""
+    later_tasks = request.task.get_flat_relatives(upstream=False)
+    return bool(request.task.outlets) or any(
+        tasks.may_read_output(task, request.task_id) for task in later_tasks
+    )
+
+
+def _shares_list(task: Operator, approval: Operator) -> bool:
+    """Return whether both tasks expand over the same literal list."""
+    if not (isinstance(task, MappedOperator) and isinstance(approval, MappedOperator)):
+        return False
+    reviewed_lists = [value for value in list_expand_inputs(approval) if is_literal(value)]
+    return any(is_literal(value) and value in reviewed_lists for value in list_expand_inputs(task))
 
 
 def _find_input_ids(task: Operator) -> set[str]:

@@ -37,10 +37,10 @@ def list_result_readers(task: Operator) -> list[str]:
     )
 
 
-def find_read_keys(task: Operator) -> set[str]:
-    """Return the XComs of *task* that other tasks take as arguments, apart from its return value."""
-    children = task.downstream_list if task.downstream_task_ids else ()
-    return {key for child in children for key in _find_keys(task, child)} - {"return_value"}
+def runs_beside(task: Operator, request: Operator) -> bool:
+    """Return whether a task is neither before nor after a request."""
+    related_ids = task.get_flat_relative_ids(upstream=True) | task.get_flat_relative_ids(upstream=False)
+    return request.task_id not in {task.task_id, *related_ids}
 
 
 def _find_keys(task: Operator, reader: Operator) -> set[str]:

@@ -7,11 +7,13 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from airflow_handoff.findings import is_finding_ignored
 
 if TYPE_CHECKING:
+    from airflow.sdk import DAG
+
     from airflow_handoff.compat.structure import Operator
 
 
@@ -28,25 +30,39 @@ def describe_unmatched_items(task: Operator, kind: str, operator_args: Mapping[s
 
 
 def describe_rejected_items(task: Operator, kind: str, operator_args: Mapping[str, Any]) -> str | None:
-    """A later mapped task also runs for the items that a mapped approval rejects."""
-    if kind != "approval" or not _can_skip(kind, operator_args):
-        return None
-    if operator_args.get("on_reject") not in (None, "", "skip") or operator_args.get(
-        "ignore_downstream_trigger_rules"
-    ):
-        return None
-    from airflow_handoff._request.expansion import find_unprotected_tasks
+    """A later mapped task would also run for the items that a mapped approval rejects.
 
-    if not (names := find_unprotected_tasks(task)):
+    A rejection therefore fails the approval, unless that task has the trigger rule ``none_failed``.
+    """
+    if kind != "approval" or not (names := _list_unprotected_tasks(task, operator_args)):
         return None
+    if stopped_names := list_tasks_that_fail_rejections(task, operator_args):
+        return (
+            f"A rejection fails {task.task_id!r}, because {', '.join(stopped_names)} would also run for the "
+            "rejected item."
+        )
     return f"{', '.join(names)} also runs for the items that {task.task_id!r} rejects."
 
 
-def describe_outlets(task: Operator, kind: str, operator_args: Mapping[str, Any]) -> str | None:
-    """An approval has ``outlets``. It succeeds after a rejection too, and emits their asset events."""
-    if kind != "approval" or not task.outlets or not _can_skip(kind, operator_args):
-        return None
-    return f"The approval {task.task_id!r} has outlets, and emits their asset events after a rejection too."
+def list_tasks_that_fail_rejections(task: Operator, operator_args: Mapping[str, Any]) -> list[str]:
+    """Return the tasks of ``runs-for-rejected-items`` that a rejection stops by failing the approval."""
+    if not WARNINGS["runs-for-rejected-items"].applies_to(task):
+        return []
+    if is_finding_ignored(task, "runs-for-rejected-items"):
+        return []
+    names = _list_unprotected_tasks(task, operator_args)
+    return [name for name in names if cast("DAG", task.dag).task_dict[name].trigger_rule != "none_failed"]
+
+
+def _list_unprotected_tasks(task: Operator, operator_args: Mapping[str, Any]) -> list[str]:
+    skips_children = operator_args.get("on_reject") in (None, "", "skip")
+    if not skips_children or any(
+        map(operator_args.get, ("fail_on_reject", "ignore_downstream_trigger_rules"))
+    ):
+        return []
+    from airflow_handoff._request.expansion import find_unprotected_tasks
+
+    return find_unprotected_tasks(task)
 
 
 def describe_blocked_superseding(task: Operator, kind: str, operator_args: Mapping[str, Any]) -> str | None:
@@ -99,7 +115,6 @@ WARNINGS = {
         "each step over the output of the previous one.",
         needs_mapped_task=True,
     ),
-    "outlets-on-approval": ParseWarning(describe_outlets, "Move them to a downstream task."),
 }
 
 
@@ -107,9 +122,7 @@ def build_warning(name: str, task: Operator, kind: str, operator_args: Mapping[s
     """Return a finding with its remedy, if it applies to a task that does not silence it."""
     warning = WARNINGS[name]
     message = warning.describe(task, kind, operator_args)
-    dag = task.get_dag()
-    parsed_task = dag.task_dict.get(task.task_id, task) if dag else task
-    return f"{message} {warning.remedy}" if message and not is_finding_ignored(parsed_task, name) else None
+    return f"{message} {warning.remedy}" if message and not is_finding_ignored(task, name) else None
 
 
 def warn_about_task(task: Operator, kind: str, operator_args: Mapping[str, Any]) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from airflow_handoff._text import abbreviate_names
 from airflow_handoff.compat.errors import AirflowException, AirflowFailException
 from airflow_handoff.compat.standard import HITLRejectException, HITLTimeoutError, HITLTriggerEventError
 from airflow_handoff.exceptions import HandoffError
@@ -24,6 +25,29 @@ class HumanRejected(HandoffError, AirflowFailException, HITLRejectException):
         super().__init__(f"{respondent or 'An approver'} rejected {approval_key!r}.")
         self.approval_key = approval_key
         self.respondent = respondent
+
+
+class WorkAfterRejection(HumanRejected):
+    """Raised on rejection if skipping the downstream tasks would not stop the work.
+
+    :param task_ids: The tasks that would still run.
+    :param setting: The argument that asks for this failure.
+    """
+
+    def __init__(
+        self, approval_key: str, respondent: str | None, task_ids: Sequence[str] = (), setting: str = ""
+    ) -> None:
+        super().__init__(approval_key, respondent)
+        self.task_ids = tuple(task_ids)
+        self.args = (
+            f"{self} This task fails, because {abbreviate_names(task_ids, 5)} would otherwise still run. If "
+            "it should run after a rejection, give it the trigger rule none_failed. Otherwise set "
+            f"{setting}.",
+        )
+
+
+class WiringError(HandoffError, AirflowFailException):
+    """Raised if a slip in the Dag would let work run against a decision. The task is not retried."""
 
 
 class HumanTimeout(HandoffError, AirflowFailException, HITLTimeoutError):

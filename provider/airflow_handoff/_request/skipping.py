@@ -136,6 +136,34 @@ def record_tasks_with_same_indexes(context: Context, *, has_failed_with_result: 
         comms.push_to_database(context["ti"], keys.XCom.ITEMS, items.serialize())
 
 
+def build_routing(
+    task: BaseOperator,
+    targets: Sequence[Operator],
+    policy: RejectPolicy = "all",
+    *,
+    has_result: bool,
+    later_tasks: bool = True,
+    all_levels: bool = False,
+) -> Routing:
+    """Return the record that *targets* must not run.
+
+    Without *targets* and *later_tasks*, it says that even a rejection excludes nothing.
+
+    :param policy: How many map indexes must agree to skip a shared task.
+    :param later_tasks: Whether to also skip direct downstream tasks that are added to the Dag later.
+    :param all_levels: Whether *targets* stands for all downstream tasks.
+    """
+    names = frozenset(target.task_id for target in targets)
+    followed = frozenset(task.downstream_task_ids - names) if later_tasks else None
+    absent_ids = build_index_matcher(task).find_absent_tasks(names, has_result=has_result)
+    return Routing(names, followed, all_levels, policy, absent_ids)
+
+
+def record_routing(context: Context, routing: Routing) -> None:
+    """Store a decision for the start check."""
+    comms.push_to_database(context["ti"], keys.XCom.ROUTING, routing.serialize())
+
+
 def exclude_tasks(
     task: BaseOperator,
     context: Context,
@@ -146,24 +174,18 @@ def exclude_tasks(
     later_tasks: bool = True,
     all_levels: bool = False,
 ) -> None:
-    """Record for the start check that *targets* must not run, and :func:`skip_tasks` them.
-
-    Without *targets* and *later_tasks*, the record says that even a rejection excludes nothing.
-
-    :param policy: How many map indexes must agree to skip a shared task.
-    :param later_tasks: Whether to also skip direct downstream tasks that are added to the Dag later.
-    :param all_levels: Whether *targets* stands for all downstream tasks.
-    """
-    names = frozenset(target.task_id for target in targets)
-    followed = frozenset(task.downstream_task_ids - names) if later_tasks else None
-    routing = Routing(names, followed, all_levels, policy)
+    """Record the result of :func:`build_routing`, and :func:`skip_tasks`."""
+    routing = build_routing(
+        task, targets, policy, has_result=value is not None, later_tasks=later_tasks, all_levels=all_levels
+    )
     if comms.is_task_running(context):
-        absent_ids = build_index_matcher(task).find_absent_tasks(names, has_result=value is not None)
-        routing = replace(routing, absent=absent_ids)
-        comms.push_to_database(context["ti"], keys.XCom.ROUTING, routing.serialize())
+        record_routing(context, routing)
         skips_only_direct_tasks = targets and later_tasks and not all_levels
         kind = getattr(task, "kind", "")
-        if skips_only_direct_tasks and (warning := build_warning("runs-for-rejected-items", task, kind, {})):
+        arguments = {"on_reject": getattr(task, "on_reject", None)}
+        if skips_only_direct_tasks and (
+            warning := build_warning("runs-for-rejected-items", task, kind, arguments)
+        ):
             log.warning("%s", warning)
             note = text.escape_markdown(f"Item {context['ti'].map_index}: {warning}")
             plugin_calls.add_run_note(context["ti"], note)

@@ -13,6 +13,7 @@ from airflow_handoff._request import uploads
 from airflow_handoff._results import caveats, display, earlier, masking, overflow, transport
 from airflow_handoff._results.before_fields import BeforeFields
 from airflow_handoff._results.encoding import prepare_for_xcom
+from airflow_handoff._results.keys import get_keys_by_name
 from airflow_handoff._results.options import ResultOptions
 from airflow_handoff._results.pending import PendingResult, Release
 from airflow_handoff._results.proposal import Proposal
@@ -329,7 +330,7 @@ class HeldResult:
             excluded_rows += release.table.describe_excluded_rows(_map_excluding_users(corrections)).values()
         if release.table is not None or excluded_rows:
             self._push_output(keys.EXCLUDED, prepare_for_xcom(excluded_rows), release.result)
-        if state.votes and self._is_replaced_by_output(keys.XCom.VOTES, release.result):
+        if state.votes and keys.XCom.VOTES in get_keys_by_name(release.result):
             self._push_output(keys.XCom.VOTES, self.read_stored_result(keys.XCom.VOTES), release.result)
         return prepare_for_xcom(release.result)
 
@@ -358,7 +359,7 @@ class HeldResult:
         return [rows[exclusion.key] for exclusion in exclusions if exclusion.key in rows]
 
     def _push_output(self, key: str, value: object, result: object) -> None:
-        if self._is_replaced_by_output(key, result):
+        if key in get_keys_by_name(result):
             self.runner.log.warning(
                 "The result has the key %r, which replaces the XCom of that name. Read handoff_%s instead.",
                 key,

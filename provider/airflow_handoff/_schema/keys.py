@@ -75,8 +75,9 @@ class XCom:
     VOTES = "votes"
     #: The digest of the question that these votes are for.
     VOTED_ON = "handoff_voted_on"
-    #: The keys of the result that downstream tasks take, and whose value is ``None``.
-    NULL_KEYS = "handoff_null_keys"
+    #: The plugin stores each item of its value as an XCom of the task. It says that it will, with a
+    #: variable of this name in its reply to the task's start.
+    BATCH = "handoff_batch"
     INVALID_ANSWERS = "handoff_refused"
     #: The shared downstream tasks that one map index votes to skip.
     SKIP_VOTES = "handoff_skip"
@@ -134,7 +135,6 @@ _BACKEND_XCOM_KEYS = (
     XCom.BEFORE,
     XCom.EARLIER_EXCLUSIONS,
     XCom.VOTES,
-    XCom.NULL_KEYS,
     XCom.INVALID_ANSWERS,
     XCom.SKIP_VOTES,
 )

@@ -172,6 +172,11 @@ def has_custom_xcom_backend() -> bool:
     return XCom is not BaseXCom
 
 
+def has_start_variable(ti: Any, key: str) -> bool:
+    """Return whether the reply to a task's start has a variable. Airflow itself sends and reads none."""
+    return any(variable.key == key for variable in ti._ti_context_from_server.variables or ())
+
+
 def has_triggering_user() -> bool:
     """Return whether a task's Dag run has ``triggering_user_name``. It does not on Airflow 3.1.0."""
     from airflow.sdk.api.datamodels._generated import DagRun

@@ -1,33 +1,43 @@
-"""References to the result of a request, such as ``review()["note"]``."""
+"""Read the XComs of another task as Airflow does for an argument."""
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Mapping
 from typing import Any
 
-from airflow.sdk.definitions.xcom_arg import PlainXComArg
+from airflow.sdk.execution_time.lazy_sequence import LazyXComSequence
 
-from airflow_handoff._schema.keys import XCom
+from airflow_handoff.compat import comms
 from airflow_handoff.compat.errors import XComNotFound
+from airflow_handoff.compat.structure import PlainXComArg
 
 
-class ResultReference(PlainXComArg):
-    """An ``XComArg`` whose keys can have the value ``None``, which Airflow takes for a missing XCom."""
+def reads_all_instances(reader: Any, source: Any) -> bool:
+    """Return whether a task gets a list with a value for each item or iteration of *source*."""
+    if source.is_mapped or comms.is_after_loop(reader, source):
+        return True
+    group = source.get_closest_mapped_task_group()
+    return group is not None and not any(group is own for own in reader.iter_mapped_task_groups())
 
-    def __getitem__(self, item: str) -> ResultReference:
-        super().__getitem__(item)  # It refuses other types.
-        return ResultReference(self.operator, item)
 
-    def __eq__(self, other: object) -> bool:
-        return isinstance(other, PlainXComArg) and (self.operator, self.key) == (other.operator, other.key)
-
-    def resolve(self, context: Mapping[str, Any]) -> Any:
-        """Return the value of the XCom."""
+def pull_values(ti: Any, reader: Any, source: Any, key: str) -> list[Any]:
+    """Return the values of an XCom that a task gets. Those that are missing or ``None`` are left out."""
+    reference = PlainXComArg(source, key)
+    group = source.get_closest_mapped_task_group()
+    if reads_all_instances(reader, source):
+        values = list(LazyXComSequence[Any](xcom_arg=reference, ti=ti)[:])
+    elif group is not None and group is reader.get_closest_mapped_task_group() and not reader.is_mapped:
+        # Airflow 3.1 knows the matching map index only for direct upstream tasks.
+        values = [ti.xcom_pull(task_ids=source.task_id, key=key, map_indexes=ti.map_index)]
+    else:
         try:
-            return super().resolve(context)
+            values = [reference.resolve({"ti": ti})]
         except XComNotFound:
-            with contextlib.suppress(XComNotFound):
-                if self.key in PlainXComArg(self.operator, XCom.NULL_KEYS).resolve(context):
-                    return None
-            raise
+            values = []
+    return [value for value in values if value is not None]
+
+
+def render_nested_fields(context: Mapping[str, Any], value: object) -> None:
+    """Render the template fields of an argument, as Airflow does if that has no method ``resolve``."""
+    task = context["ti"].task
+    task._render_nested_template_fields(value, context, task.get_template_env(), set())

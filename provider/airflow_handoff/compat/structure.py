@@ -6,9 +6,11 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from airflow.sdk.definitions._internal.abstractoperator import DEFAULT_TASK_EXECUTION_TIMEOUT
+from airflow.sdk.definitions._internal.mixins import ResolveMixin
 from airflow.sdk.definitions.mappedoperator import MappedOperator, OperatorPartial
 from airflow.sdk.definitions.param import ParamsDict
 from airflow.sdk.definitions.taskgroup import MappedTaskGroup
+from airflow.sdk.definitions.xcom_arg import PlainXComArg
 
 if TYPE_CHECKING:
     from airflow.sdk import BaseOperator
@@ -20,6 +22,8 @@ __all__ = [
     "Operator",
     "OperatorPartial",
     "ParamsDict",
+    "PlainXComArg",
+    "ResolveMixin",
     "RuntimeTaskInstanceProtocol",
     "add_mapped_task_check",
     "add_partial_validation",

@@ -53,7 +53,6 @@ from airflow_handoff._schema import keys
 from airflow_handoff.compat import comms, standard
 from airflow_handoff.compat.errors import AirflowProviderDeprecationWarning, DownstreamTasksSkipped
 from airflow_handoff.compat.params import list_inherited_params
-from airflow_handoff.compat.references import ResultReference
 from airflow_handoff.compat.structure import ParamsDict, add_partial_validation
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import task_rules
@@ -69,6 +68,7 @@ from airflow_handoff.hitl.policy_fields import (
 from airflow_handoff.hitl.question_parts import COMMENT, FormField
 from airflow_handoff.operators import branches, outputs, pagelink
 from airflow_handoff.operators.pagelink import AnswerPageLink
+from airflow_handoff.operators.references import ResultReference
 from airflow_handoff.operators.summary import ApprovalSummaryOperator, drop_summarized_tasks
 
 if TYPE_CHECKING:
@@ -85,6 +85,7 @@ if TYPE_CHECKING:
     from airflow_handoff.hitl.state import RequestKind, RequestState
     from airflow_handoff.hitl.verdict import Revised
     from airflow_handoff.operators.keywords import ApprovalArguments, ChoiceArguments, TaskArguments
+    from airflow_handoff.operators.rejections import UnstoppedWork
 
 __all__ = [
     "Answer",
@@ -216,6 +217,16 @@ class HITLOperator(attributes.BaseHITLOperator):
         """The result, as an argument for other tasks. ``output["key"]`` is one of its keys."""
         return ResultReference(self)
 
+    def resolve(self, context: Context) -> Any:
+        """Return the operator. Airflow calls this when it renders a task that takes it as an argument."""
+        from airflow_handoff.compat import references
+        from airflow_handoff.operators import reading
+
+        if self.kind != "callback":  # Its sender runs beside it.
+            reading.check_operator_argument(self, context)
+        references.render_nested_fields(context, self)
+        return self
+
     def __new__(cls, *args: Any, **kwargs: Any) -> Self:  # noqa: D102
         # This has no docstring, because editors would show it instead of the class's. Pyright checks the
         # arguments of a subclass only if this returns Self. The standard operators may be imported by now.
@@ -275,7 +286,7 @@ class HITLOperator(attributes.BaseHITLOperator):
         }
         with spelling.suggest_arguments(type(self), kwargs):
             super().__init__(**kwargs)
-        self._default_arg_names = tuple(kwargs.get("default_args") or ())
+        self._given_default_args = dict(kwargs.get("default_args") or {})
         self._withholds_keys = outputs.is_turned_off(kwargs)
         # Until they are rendered, these can also be templates or the results of upstream tasks.
         self.subject = cast("str", subject)
@@ -447,9 +458,11 @@ class HITLOperator(attributes.BaseHITLOperator):
         from airflow_handoff._request.runner import RequestRunner  # Not needed for Dag parsing.
 
         if self._execution.resumed_state is None and comms.is_task_running(context):
-            from airflow_handoff._lint.checks import log_findings
+            from airflow_handoff._lint import checks
 
-            log_findings(self)
+            if not self._execution.is_resumed:
+                checks.fail_for_slips(self)
+            checks.log_findings(self)
         request_args = self._build_request_arguments(context)
         return RequestRunner(request_args, self, context, self._execution.resumed_state, extra_kwargs)
 
@@ -556,7 +569,11 @@ class HITLOperator(attributes.BaseHITLOperator):
         return add_shown_values(self._build_row_params(), state)
 
     def _finish_request(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
-        self._update_execution(has_outcome=True, records=self._build_records(state, answer))
+        from airflow_handoff._request import outcomes
+
+        votes = outcomes.serialize_votes(outcomes.list_final_votes(state, answer))
+        records = {**(self._execution.records or {}), keys.XCom.VOTES: votes}
+        self._update_execution(has_outcome=True, records=records)
         try:
             self._route_downstream(context, state, answer, value)
         except (DownstreamTasksSkipped, HumanRejected):
@@ -564,15 +581,9 @@ class HITLOperator(attributes.BaseHITLOperator):
                 self._publish_result(context, value)
             raise
 
-    def _build_records(self, state: RequestState, answer: Answer) -> dict[str, Any]:
-        """Return the XComs that describe a decision, in case the request has not pushed them."""
-        from airflow_handoff._request import outcomes
-
-        return {keys.XCom.VOTES: outcomes.serialize_votes(outcomes.list_final_votes(state, answer))}
-
     def _publish_result(self, context: Context, result: Any) -> Any:
-        """Push the keys that downstream tasks take as arguments, and return *result*."""
-        outputs.push_read_keys(self, context, result, self._execution.records or {})
+        """Push the keys of *result*, and return it."""
+        outputs.push_keys(self, context, result, self._execution.records or {})
         return result
 
     def _replay_answer(self, runner: RequestRunner, state: RequestState, event: dict[str, Any]) -> Any:
@@ -597,7 +608,7 @@ class HITLOperator(attributes.BaseHITLOperator):
         from airflow_handoff.compat.suspension import find_delivery_error
         from airflow_handoff.hitl.state import HANDOFF_KEY, RequestState
 
-        self._update_execution(replayed_arguments=None)
+        self._update_execution(replayed_arguments=None, is_resumed=True)
         reason = find_delivery_error(next_method, next_kwargs)
         if reason is not None:
             self._create_runner(context).resume_without_kwargs(reason)
@@ -653,7 +664,7 @@ class HITLOperator(attributes.BaseHITLOperator):
             from airflow_handoff.hitl.guards.routing import Routing
 
             skipping.record_tasks_with_same_indexes(context)
-            comms.push_to_database(context["ti"], keys.XCom.ROUTING, Routing(frozenset()).serialize())
+            skipping.record_routing(context, Routing(frozenset()))
 
     # -- Hooks for the different request kinds
 
@@ -846,6 +857,8 @@ class HITLOperator(attributes.BaseHITLOperator):
 class ApprovalOperator(HITLOperator, standard.SkipMixin):
     """Wait for a user to approve or reject. A rejection skips the downstream tasks.
 
+    If a later task would run nevertheless, as a join can, the rejection fails this task instead.
+
     The fields of :class:`~airflow_handoff.hitl.policy.ApprovalPolicy` are also accepted as arguments, to
     configure multiple approvers, escalation and timeout behavior.
 
@@ -931,41 +944,76 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
     def _determine_outcome(self, state: RequestState, answer: Answer) -> tuple[str, str | None]:
         if self.APPROVE in answer.chosen_options:
             return "approved", None
-        if self._fails_on_reject:
+        if self._fails_on_reject or self._find_unstopped_work():
             return "rejected", HumanRejected.__name__
         return "rejected", None
 
     def _route_downstream(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
         approved = self.APPROVE in answer.chosen_options
         self.hitl_summary_extra["approved"] = approved
-        branch = dagchecks.resolve_reject_branch(self, get_argument(self, "on_reject"))
+        branch = self._find_reject_branch()
         if approved and not branch and not self._continues_on_reject:
             return
         from airflow_handoff._request import skipping
 
+        if not approved and get_argument(self, "on_reject") != CONTINUE:
+            from airflow_handoff.operators import rejections
+
+            rejections.withhold_asset_events(self)
         if self._continues_on_reject:
             skipping.exclude_tasks(self, context, value, targets=[], later_tasks=False)
-            return
-        if approved:
+        elif approved:
             reject_tasks = skipping.select_direct_downstream(self, branch)
             skipping.exclude_tasks(self, context, value, reject_tasks, later_tasks=False)
-            return
+        else:
+            self._stop_work(context, state, answer, value)
+
+    def _stop_work(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
+        """Act on a rejection, by failing or by skipping tasks."""
+        from airflow_handoff._request import skipping
+
+        respondent_name = answer.respondent.name if answer.respondent else None
         if self._fails_on_reject:
             if comms.is_task_running(context):
                 comms.push_result(context["ti"], value, self.log)
-            respondent_name = answer.respondent.name if answer.respondent else None
             raise HumanRejected(state.approval_key, respondent_name)
-        all_levels = self.ignore_downstream_trigger_rules and not branch
-        if branch:
+        if work := self._find_unstopped_work():
+            work.fail_task(self, context, value, state.approval_key, respondent_name)
+        targets, all_levels = self._list_rejected_tasks()
+        if branch := self._find_reject_branch():
             self.log.info("Following %s.", branch)
-            targets = skipping.list_other_branches(self, branch)
-        else:
-            targets = drop_summarized_tasks(dagchecks.list_skippable_tasks(self, all_levels=all_levels))
-        if not branch and self._is_overridden("skip", ApprovalOperator):
+        elif self._is_overridden("skip", ApprovalOperator):
             skipping.exclude_tasks(self, context, value, targets=[], later_tasks=False)
             self.skip(ti=context["ti"], tasks=targets)
             return
         skipping.exclude_tasks(self, context, value, targets, self.reject_policy, all_levels=all_levels)
+
+    def _find_reject_branch(self) -> list[str]:
+        return dagchecks.resolve_reject_branch(self, get_argument(self, "on_reject"))
+
+    def _list_rejected_tasks(self) -> tuple[list[Operator], bool]:
+        """Return the tasks that a rejection skips, and whether they stand for all downstream tasks."""
+        from airflow_handoff._request import skipping
+
+        if branch := self._find_reject_branch():
+            return skipping.list_other_branches(self, branch), False
+        all_levels = self.ignore_downstream_trigger_rules
+        return drop_summarized_tasks(dagchecks.list_skippable_tasks(self, all_levels=all_levels)), all_levels
+
+    def _find_unstopped_work(self) -> UnstoppedWork | None:
+        """Return the tasks that would run although a rejection skips those before them."""
+        has_own_skipping = self._is_overridden("skip", ApprovalOperator) and not self._find_reject_branch()
+        if self._continues_on_reject or has_own_skipping:
+            return None
+        from airflow_handoff._request import skipping
+        from airflow_handoff.operators import rejections
+
+        targets, all_levels = self._list_rejected_tasks()
+        has_result = not getattr(self, "_withholds", False)
+        routing = skipping.build_routing(
+            self, targets, self.reject_policy, has_result=has_result, all_levels=all_levels
+        )
+        return rejections.find_unstopped_work(self, routing)
 
 
 class HITLBranchOperator(HITLOperator, standard.BranchMixIn):

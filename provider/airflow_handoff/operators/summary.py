@@ -13,6 +13,7 @@ from airflow_handoff._request.errors import HumanRejected
 from airflow_handoff.compat import comms, standard
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.operators import outputs
+from airflow_handoff.operators.references import ResultReference
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -66,6 +67,11 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
         enforcement.inherit_arguments(self)
         self._check_attributes()
 
+    @property
+    def output(self) -> Any:
+        """The counts, as an argument for other tasks. ``output["key"]`` is one of them."""
+        return ResultReference(self)
+
     @classmethod
     def partial(cls, **kwargs: Any) -> Any:
         """Start dynamic task mapping."""
@@ -112,15 +118,26 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
             "outcome": "approved" if is_approved else "rejected",
         }
         self.log.info("%d of %d approved, %d rejected: %s.", approved, total, rejected, result["outcome"])
-        outputs.push_read_keys(self, context, result, records={})
+        outputs.push_keys(self, context, result, records={})
         if is_approved:
             return result
-        if self.on_reject == "fail":
-            comms.push_result(ti, result, self.log)
-            raise HumanRejected(self.task_id, f"A count of {approved} of {total}")
-        targets = dagchecks.list_skippable_tasks(self, all_levels=False)
-        skipping.exclude_tasks(self, context, result, targets, policy="any")
+        self._stop_work(context, result, f"A count of {approved} of {total}")
         return result
+
+    def _stop_work(self, context: Context, result: dict[str, Any], cause: str) -> None:
+        """Act on a rejection, by failing or by skipping tasks."""
+        from airflow_handoff._request import skipping
+        from airflow_handoff.operators import rejections
+
+        if self.on_reject == "fail":
+            comms.push_result(context["ti"], result, self.log)
+            raise HumanRejected(self.task_id, cause)
+        targets = dagchecks.list_skippable_tasks(self, all_levels=False)
+        routing = skipping.build_routing(self, targets, "any", has_result=True)
+        if work := rejections.find_unstopped_work(self, routing):
+            work.fail_task(self, context, result, self.task_id, cause)
+        rejections.withhold_asset_events(self)
+        skipping.exclude_tasks(self, context, result, targets, policy="any")
 
     def _count_needed_approvals(self, total: int) -> int:
         if isinstance(self.require, int):

@@ -29,7 +29,7 @@ from airflow_handoff.compat.structure import MappedOperator, add_mapped_task_che
 from airflow_handoff.compat.taskflow import DecoratedOperator, task_decorator_factory
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.policy_fields import CONTINUE
-from airflow_handoff.operators.calls import refuse_calls_in_tasks
+from airflow_handoff.operators.calls import require_call_in_dag
 from airflow_handoff.operators.computed import Computed, Question, convert_form_to_params
 from airflow_handoff.operators.hitl import (
     ApprovalOperator,
@@ -268,11 +268,24 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         self.body = mask_body(state.question.body, state.result)
         return row_params
 
-    def _build_records(self, state: RequestState, answer: Answer) -> dict[str, Any]:
-        records = super()._build_records(state, answer)
-        if self.APPROVE in answer.chosen_options:  # An empty result has no table that pushes these.
-            records |= {keys.DIFF: {}, keys.EXCLUDED: []}
-        return records
+    def _build_return_value(
+        self, runner: RequestRunner, state: RequestState, answer: Answer, standard_result: dict[str, Any]
+    ) -> Any:
+        value = super()._build_return_value(runner, state, answer, standard_result)
+        if self.APPROVE not in answer.chosen_options or not (self.edit or self.row_key):
+            return value
+        held_result = self._create_request(runner).held_result
+        release = held_result.compute_approved_release(state, answer)
+        if release.diff or (release.table and release.table.patch.excluded):
+            from airflow_handoff._lint import checks
+
+            checks.fail_for_lost_correction(self)
+        if release.table is None:  # An empty result has no table that pushes these.
+            records: dict[str, object] = {keys.EXCLUDED: []} if self.row_key else {}
+            if not held_result.fields:
+                records[keys.DIFF] = {}
+            self._update_execution(records=records)
+        return value
 
 
 def _check_on_reject(on_reject: object) -> None:
@@ -308,7 +321,7 @@ def create_decorator(
 
 
 def _add_checks(decorator: Any) -> Any:
-    return add_mapped_task_check(refuse_calls_in_tasks(decorator), _prepare_mapped_task)
+    return add_mapped_task_check(require_call_in_dag(decorator), _prepare_mapped_task)
 
 
 def _prepare_mapped_task(task: MappedOperator, decorator_args: Mapping[str, Any]) -> Callable[[Any], None]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
+import jinja2
 from airflow.configuration import conf
 from airflow.plugins_manager import AirflowPlugin
 
@@ -88,6 +89,14 @@ def callback_secret(ti: Any, key: str, map_index: int = -1) -> str:
     return secret
 
 
+@jinja2.pass_context
+def result(context: Any, task_id: str, *path: str) -> Any:
+    """Return the result of a request, or its keys. A reference in an f-string becomes a call of this."""
+    from airflow_handoff.operators.reading import ResultReader
+
+    return ResultReader(context, task_id, path).read_for_template()
+
+
 class HandoffPlugin(AirflowPlugin):
     """Registers Handoff's endpoints, middleware, UI links and template macros.
 
@@ -96,7 +105,7 @@ class HandoffPlugin(AirflowPlugin):
 
     name = "handoff"
     fastapi_apps: list[Any] = [{"name": "handoff", "url_prefix": "/handoff", "app": routes}]  # noqa: RUF012 - Airflow's way
-    macros: list[Any] = [callback_url, callback_secret]  # noqa: RUF012 - Airflow's way
+    macros: list[Any] = [callback_url, callback_secret, result]  # noqa: RUF012 - Airflow's way
     external_views: list[Any] = _build_navigation()
     ui_actions: list[Any] = _build_answer_buttons()
     fastapi_root_middlewares: list[Any] = [  # noqa: RUF012 - Airflow's way

@@ -8,6 +8,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from airflow.providers.standard.operators.python import BranchPythonOperator, ShortCircuitOperator
 from airflow.sdk import task
 from tests.model.generated.blocks import build_work
@@ -54,14 +56,21 @@ def add_chooser(plan, node, item, journal):
 
 def _build_nodes(make, choosers, other_parents, rules, **inside):
     yield Node("choose", make.draw(choosers), ("source",), **inside)
-    yield make.ask("ask", APPROVALS, ("choose",), **inside)
+    ask = make.ask("ask", APPROVALS, ("choose",), **inside)
     last = make.draw(("ask", "prepare"))
+    others = make.draw(other_parents)
+    rule = make.draw(rules)
+    is_fed_from_before = (
+        last == "prepare" and rule == _MIN_ONE and not {"source", "choose"}.isdisjoint(others)
+    )
+    if is_fed_from_before and not ask.arguments.get("ignore_downstream_trigger_rules"):
+        ask = replace(ask, arguments=ask.arguments | {"fails_for_join": True})
+    yield ask
     if last == "prepare":
         yield build_work("prepare", "ask", **inside)
-    others = make.draw(other_parents)
     if "auto" in others:
         yield build_work("auto", "choose", reads=False, **inside)
-    yield build_work("pay", last, *others, rule=make.draw(rules), reads="source" in others, **inside)
+    yield build_work("pay", last, *others, rule=rule, reads="source" in others, **inside)
     yield build_work("book", "pay", reads=False, **inside)
 
 

@@ -12,6 +12,7 @@ from tests.model.generated import conditions, rules
 from tests.model.generated.plans import APPROVALS, BRANCHES, CALLBACK, CHOOSERS, NOTIFIERS
 
 from airflow_handoff.decorators import Question, ask, once
+from airflow_handoff.findings import ignore_findings
 from airflow_handoff.notifications.slack import RequestSlackMessage
 from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.operators import hitl
@@ -77,6 +78,10 @@ def build(plan, dag_id, journal, retries):
     """Return the Dag. Only its HITL tasks have *retries*."""
     with DAG(dag_id, schedule="@daily", start_date=START, catchup=False) as dag:
         _Builder(plan, journal, retries).add_all(dag_id)
+    for one in dag.tasks:  # The model knows these failures only for the join after a condition.
+        ignore_findings(one, "runs-for-rejected-items", "uncorrected-input")
+        if plan.shape not in conditions.SHAPES:
+            ignore_findings(one, "runs-after-rejection")
     return dag
 
 
@@ -326,4 +331,4 @@ def _arguments(node):
     return arguments
 
 
-_NOT_PASSED = ("assigned", "questions", "notifies")
+_NOT_PASSED = ("assigned", "questions", "notifies", "fails_for_join")

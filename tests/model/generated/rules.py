@@ -299,7 +299,7 @@ class Request:
     def _rejected(self, state):
         arguments = self.node.arguments
         fails = arguments.get("fail_on_reject") or arguments.get("on_reject") == "fail"
-        return replace(state, outcome="failed" if fails else "no")
+        return replace(state, outcome="failed" if fails or arguments.get("fails_for_join") else "no")
 
     def _answered(self, state, outcome, now):
         is_last = state.round >= self.node.arguments.get("questions", 1)

@@ -92,6 +92,23 @@ def no_retry(task):
     )
 
 
+def unstopped_work(task):
+    """A rejection fails its approval, because of a join with a parent that the rejection does not skip."""
+    comparison, name = task.comparison, task.node.name
+    if task.node.kind != "approval" or {actual for _, actual in task.changes.values()} != {"failed"}:
+        return False
+    requests = comparison.handoff.requests(name)
+    later_names = comparison.relatives(name, upstream=False)
+    has_join = any(
+        join.rule == "none_failed_min_one_success"
+        and name not in join.parents
+        and not later_names.issuperset(comparison.standard.dag.get_task(join.name).upstream_task_ids)
+        for join in map(comparison.nodes.get, later_names)
+    )
+    times_out_with_reject = task.node.arguments.get("defaults") == "Reject"
+    return has_join and all(requests[i].choice == "Reject" or times_out_with_reject for i in task.changes)
+
+
 def rejected_item(task):
     """Only the rejected indexes differ."""
     if not task.node.items or not (rejected := task.rejected(task.comparison.nodes["ask"])):
@@ -205,6 +222,7 @@ _CHECKS = {
     Status: (mark_success,),
     States: (
         no_retry,
+        unstopped_work,
         rejected_item,
         unasked_item,
         shared_or_unmatched,

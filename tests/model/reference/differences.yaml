@@ -25,6 +25,12 @@ no_retry:
   handoff: It stays failed until you clear it.
   reason: "[A decision is final](../hitl/operators.md#approvals)"
 
+unstopped_work:
+  situation: A rejection skips the path to a join with `none_failed_min_one_success`, which has a parent before the approval or follows a branch. Or a later mapped task without `none_failed` would run for a rejected item.
+  standard: That task runs.
+  handoff: The approval fails without retries, so the task does not run.
+  reason: "[Mistakes that fail a task](guards.md#mistakes-that-fail-a-task)"
+
 mark_success:
   situation: A user without the Op role marks a request as successful.
   standard: The tasks after it run.

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import pytest
-from airflow.sdk import Asset, task
+from airflow.sdk import task
 from tests.unit.guards.dags import ONE, ask, ask_each, each, group, parsed, review_each, step
 
 from airflow_handoff._request.expansion import build_index_matcher
 from airflow_handoff._schema.formats import FormatTooNew
 from airflow_handoff.hitl.guards.routing import ItemMatches, Routing
-from airflow_handoff.operators.hitl import ApprovalOperator, HITLOperator
+from airflow_handoff.operators.hitl import ApprovalOperator
 
 REGIONS, APPS = ["eu", "us"], ["web", "db"]
 UNMATCHED = None
@@ -109,24 +109,6 @@ def test_tasks_over_results_have_no_instance_for_a_rejected_item(shape):
     assert matcher.find_absent_tasks(matcher.downstream, has_result=False) == expected
 
 
-@pytest.mark.parametrize(
-    ("build", "warns"),
-    [
-        (lambda: ask(outlets=[Asset("paid")]), True),
-        (
-            lambda: task.approval(task_id="ask", outlets=[Asset("paid")])(lambda item: item).expand(item=[1]),
-            True,
-        ),
-        (lambda: ask(outlets=[Asset("paid")], fail_on_reject=True), False),
-        (lambda: HITLOperator(task_id="ask", subject="Which?", options=APPS, outlets=[Asset("paid")]), False),
-        (lambda: ask() >> step("pay", outlets=[Asset("paid")]), False),
-    ],
-    ids=["approval", "mapped function", "fails on rejection", "choice", "downstream"],
-)
-def test_outlet_that_a_rejection_would_emit_is_a_warning(build, warns):
-    assert ["after a rejection too" in one for one in parsed(build)[1]] == [True] * warns
-
-
 def test_later_task_skips_all_items_only_if_it_uses_the_same_lists():
     def build():
         load = ask_each(REGIONS) >> each("load", x=REGIONS)
@@ -134,7 +116,7 @@ def test_later_task_skips_all_items_only_if_it_uses_the_same_lists():
 
     skips_all, runs_all = parsed(build)[1]
     assert skips_all.startswith("Dag 'guards': The items of pay cannot")
-    assert runs_all.startswith("Dag 'guards': notify also runs for the items")
+    assert runs_all.startswith("Dag 'guards': A rejection fails 'ask', because notify would also run")
 
 
 def test_records_of_an_edited_dag_match_only_what_both_match():

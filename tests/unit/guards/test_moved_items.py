@@ -1,4 +1,4 @@
-"""Which edits of a literal list count as a move."""
+"""Which edits of a literal list move or replace an item."""
 
 from __future__ import annotations
 
@@ -53,7 +53,30 @@ EDITS = {
 
 @pytest.mark.parametrize(("before", "after", "stopped"), EDITS.values(), ids=EDITS)
 def test_task_is_stopped_only_where_its_own_item_has_moved(before, after, stopped):
-    assert list_stopped(store(before), store(after, subjects="456")) == stopped
+    assert list_stopped(store(before), store(after)) == stopped
+
+
+REPLACEMENTS = {
+    "only the subjects": ([*"ABC"], [*"ABC"], []),
+    "item": ([*"ABC"], [*"XYC"], [0]),
+    "key": (dict.fromkeys("ABC"), dict.fromkeys("XYC"), [0]),
+    "value": ({"A": 1, "B": 2, "C": 3}, {"A": 9, "B": 8, "C": 3}, [0]),
+    "timestamps": (build_rows(id="ABC", at="111"), build_rows(id="ABC", at="222"), [0, 2]),
+}
+
+
+@pytest.mark.parametrize(("before", "after", "stopped"), REPLACEMENTS.values(), ids=REPLACEMENTS)
+@pytest.mark.parametrize("old_id", ["pay", "renamed"])
+def test_task_is_stopped_where_its_item_and_the_question_have_both_changed(before, after, stopped, old_id):
+    assert list_stopped(store(before, task_id=old_id), store(after, subjects="426")) == stopped
+
+
+def test_question_can_get_its_item_through_another_task():
+    def store_chain(items):
+        dag, _ = parsed(lambda: ask_each(each("describe", item=items)) >> each("pay", item=items))
+        return read_graph(dump_dag(dag))
+
+    assert list_stopped(store_chain([*"ABC"]), store_chain([*"AXC"])) == [1]
 
 
 def test_renamed_task_is_stopped_if_the_approvals_item_has_moved():

@@ -87,7 +87,7 @@ def test_an_import_error_does_not_hide_the_other_files(check):
     assert report["errors"] == [
         {"file": "dags/broken.py", "line": 2, "message": "ZeroDivisionError: division by zero"}
     ]
-    assert report["requests"][0]["options"]["Reject"]["running"] == ["pay"]
+    assert report["requests"][0]["options"]["Reject"]["stopped"] == ["prepare", "pay"]
     assert [finding["task_id"] for finding in report["findings"]] == ["pay"]
 
 
@@ -105,7 +105,7 @@ def test_cluster_policies_apply_and_no_database_is_created(check, tmp_path):
     environment = {"PATH": os.environ["PATH"], "PYTHONPATH": "config", "AIRFLOW_HOME": str(tmp_path / "home")}
     command = [sys.executable, "-m", "airflow_handoff.cli", "check", "dags"]
     output = subprocess.check_output(command, env=environment, text=True)
-    assert re.search("Reject +fails", output)
+    assert "no findings" in output
     assert not list(tmp_path.rglob("*.db"))
 
 
@@ -258,7 +258,7 @@ def test_a_missing_decorator_is_a_warning_unless_it_is_a_typo(check, decorator, 
 
 
 KEYS_DAG = """
-from airflow.sdk import DAG, task
+from airflow.sdk import DAG, XComArg, task
 from airflow_handoff.operators.hitl import HITLEntryOperator
 
 with DAG("keys"):
@@ -273,13 +273,11 @@ with DAG("keys"):
 @pytest.mark.parametrize(
     ("arguments", "expected"),
     [
-        ('review()["deposit"]["total"], entry.output', ["review"]),
-        ('entry.output["params_input"]["amount"]', ["entry"]),
-        ("entry.output, f\"{review.expand_kwargs([{}])['deposit']['total']}\"", ["review"]),
-        ('review()["deposit"], entry.output["params_input"], load()["a"]["b"]', []),
+        ('XComArg(entry)["params_input"]["amount"]', ["entry"]),
+        ('review()["deposit"]["total"], entry.output["params_input"]["amount"], load()["a"]["b"]', []),
     ],
 )
-def test_two_keys_in_a_row_on_a_request_are_reported(check, arguments, expected):
+def test_two_keys_in_a_row_are_reported_for_airflows_own_reference(check, arguments, expected):
     get_item = PlainXComArg.__getitem__
     Path("keys.py").write_text(KEYS_DAG.format(arguments=arguments))
     report = json.loads(check("keys.py", "--json").stdout)

@@ -151,6 +151,18 @@ def add_reader(function, *arguments):
     add_question() >> task(task_id="pay")(function)(*arguments)
 
 
+def add_short_circuit():
+    approval, other = ask(), step("other")
+    task.short_circuit(task_id="is_due")(lambda: True)() >> [approval, other]
+    [approval >> pay(), other] >> step("report", ONE)
+
+
+def add_summary_join(on_reject):
+    total = step("total")
+    summary = ApprovalSummaryOperator(task_id="summary", on_reject=on_reject)
+    total >> ask() >> summary >> step("prepare") >> pay.override(trigger_rule=ONE)(total)
+
+
 def add_superseding(max_active_runs):
     ask(supersede=True).dag.max_active_runs = max_active_runs
 
@@ -164,8 +176,7 @@ def add_item_chain(rule):
 MISTAKES = [
     ("missing-output", lambda fixed: pay(ask().output if fixed else ask())),
     ("missing-output", lambda fixed: pay({"answer": ask_standard().output if fixed else ask_standard()})),
-    ("nested-key", lambda fixed: pay(build_review()()["deposit"] if fixed else build_review()()["a"]["b"])),
-    ("uncalled-approval", lambda fixed: pay(build_review()() if fixed else build_review())),
+    ("nested-key", lambda fixed: pay(ask_mapped().output["a"] if fixed else ask_mapped().output["a"]["b"])),
     ("protects-nothing", lambda fixed: ask() >> pay() if fixed else [ask(), pay()]),
     ("uncorrected-input", lambda fixed: add_correction(passes_result=fixed)),
     ("uncorrected-input", lambda fixed: add_correction(passes_result=fixed, is_direct=False)),
@@ -187,6 +198,7 @@ MISTAKES = [
             "ask prepare, auto", "all_done" if fixed else "none_failed", add_request=ask_standard
         ),
     ),
+    ("runs-after-rejection", lambda fixed: add_summary_join("fail" if fixed else "skip")),
     ("runs-before-answer", lambda fixed: add_paths("ask,", ONE if fixed else "one_success")),
     (
         "runs-after-timeout",
@@ -322,7 +334,7 @@ MISTAKES = [
         lambda fixed: ask_each(["A", "B"]) >> each("pay", x=["A", "B"] if fixed else ["B", "A"]),
     ),
     ("runs-for-rejected-items", lambda fixed: add_item_chain("all_success" if fixed else "none_failed")),
-    ("outlets-on-approval", lambda fixed: ask(outlets=[] if fixed else [Asset("paid")])),
+    ("outlets-on-approval", lambda fixed: (ask if fixed else ask_standard)(outlets=[Asset("paid")])),
 ]
 HONEST = {
     "final sign-off": lambda: pay() >> [ask(), ask("cfo")],
@@ -332,6 +344,9 @@ HONEST = {
     "two paths": lambda: add_paths("ask prepare, auto"),
     "direct join": lambda: add_paths("ask,", takes_total=True),
     "join without a branch": lambda: [ask() >> pay(), step("other")] >> step("report", ONE),
+    "short circuit before two paths": add_short_circuit,
+    "task before the operator that it takes": lambda: pay(request := ask()) >> request,
+    "two keys": lambda: pay(build_review()()["a"]["b"]),
     "either approver": lambda: [ask(), ask("cfo")] >> step("pay", "one_success"),
     "nothing to correct": lambda: add_correction(passes_result=False, edit=False),
     "choice without a refusal": lambda: add_question(["EU", "US"]) >> pay(),
@@ -407,10 +422,15 @@ def test_an_honest_dag_has_no_finding(name):
     assert list_names(HONEST[name]) == []
 
 
-def test_parsing_warns_only_about_the_four_earlier_findings():
+def test_parsing_warns_only_about_the_three_earlier_findings():
     names = {name for name, build in MISTAKES if parsed(lambda build=build: build(False))[1]}
-    assert names == {"never-superseded", "unmatched-items", "runs-for-rejected-items", "outlets-on-approval"}
-    assert parsed(lambda: ignore_findings(ask(outlets=[Asset("paid")]), "outlets-on-approval"))[1] == []
+    assert names == {"never-superseded", "unmatched-items", "runs-for-rejected-items"}
+    assert (
+        parsed(lambda: ignore_findings(ask_each(["A", "B"]), "unmatched-items") >> each("pay", x=["B", "A"]))[
+            1
+        ]
+        == []
+    )
 
 
 def test_a_misspelled_default_of_the_dag_is_found_for_a_mapped_task():

@@ -2,23 +2,22 @@
 
 from __future__ import annotations
 
+import functools
+import operator
 from dataclasses import dataclass
 from datetime import date, time
 from decimal import Decimal
 
 import pytest
 from airflow.providers.standard.operators.empty import EmptyOperator
-from airflow.sdk import DAG, task, task_group
+from airflow.sdk import DAG, task
 from dev.harness import SUSPENDED
 from pydantic import BaseModel, Field, SecretStr
 
-from airflow_handoff._request.template_keys import find_pulled_keys
-from airflow_handoff._results import outputs
-from airflow_handoff.compat import comms
 from airflow_handoff.decorators import Question, ask
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLOperator
 
-MISSING = "XComNotFound"
+MISSING = "WiringError"
 
 
 class Address(BaseModel):
@@ -56,13 +55,18 @@ def review(result, returns=Question, **arguments):
     return task.approval(**arguments)(compute)
 
 
+def select(request, name):
+    """Return the reference to a key, or to nested keys that are separated by dots."""
+    return functools.reduce(operator.getitem, name.split("."), request)
+
+
 def read_keys(driver, add_request, names, option="Approve", **values):
     """Answer a request, and return what a task receives for each key, or the name of its error."""
     received = []
     with DAG("d"):
         request = add_request()
         use = task(task_id="use")(lambda value: received.append(value))
-        readers = [use(request[name]).operator for name in names.split()]
+        readers = [use(select(request, name)).operator for name in names.split()]
     outcome = driver.start(request.operator)
     if outcome.state == SUSPENDED:
         outcome = driver.answer(request.operator, option, suspended=outcome, **values)
@@ -74,12 +78,12 @@ def read_keys(driver, add_request, names, option="Approve", **values):
 
 
 @pytest.mark.compat
-@pytest.mark.parametrize("annotation", [Question, dict | Question, dict | None], ids=str)
+@pytest.mark.parametrize("annotation", [Question, dict, dict | Question, dict | None], ids=str)
 def test_the_corrected_value_of_a_key_arrives(driver, annotation):
-    """A null is no missing key, and keys that no task takes are not pushed."""
+    """A null is no missing key."""
     request = review({"path": "a.csv", "note": None, "rows": 7}, annotation, edit=["path"])
     assert read_keys(driver, request, "path note paht", path="b.csv") == ["b.csv", None, MISSING]
-    assert driver.supervisor.xcom("compute", "rows") is None
+    assert driver.supervisor.xcom("compute", "rows") == 7
 
 
 @pytest.mark.compat
@@ -94,12 +98,20 @@ def test_the_fields_of_a_model_arrive_with_their_types(driver, kind):
     amount, *others = read_keys(driver, request, names, option, netAmount="9.90")
     assert repr(amount) == "Decimal('9.90')"
     assert others == [amount, date(2027, 1, 15), "09:30:00", None, [Address()], MISSING, MISSING]
+    stored = {key for _, _, key in driver.supervisor.xcoms}
+    assert stored & set(names.split()) == set(names.split()) - {"margin", "pin"}
 
 
-def test_a_dictionary_annotation_keeps_airflows_rules(driver):
-    """Airflow pushes every key, and reads a missing one as a null."""
-    request = review({"path": "a.csv", "note": None}, dict, approve_if=True)
-    assert read_keys(driver, request, "path note paht votes") == ["a.csv", None, None, []]
+@pytest.mark.compat
+def test_nested_keys_are_followed(driver):
+    """Airflow's own reference keeps only the last key."""
+    request = review({"total": 900, "deposit": {"total": 40}})
+    assert read_keys(driver, request, "deposit.total deposit.sum total.total") == [40, MISSING, MISSING]
+
+    def add_entry():
+        return HITLOperator(task_id="ask", subject="Sum?", options=["OK"], params={"amount": 1}).output
+
+    assert read_keys(driver, add_entry, "params_input.amount comment", "OK", amount=5) == [5, None]
 
 
 def test_the_field_of_a_dataclass_arrives(driver):
@@ -109,17 +121,16 @@ def test_the_field_of_a_dataclass_arrives(driver):
 
 @pytest.mark.parametrize("arguments", [{}, {"fail_on_reject": True}])
 def test_a_rejected_result_has_votes_but_no_keys(driver, arguments):
-    """A task with another trigger rule may still run."""
+    """They are missing for a task with the trigger rule ``all_success``."""
     path, votes = read_keys(driver, review({"path": "a.csv"}, **arguments), "path votes", "Reject")
     assert (path, [vote["chosen_options"] for vote in votes]) == (MISSING, [["Reject"]])
 
 
-@pytest.mark.parametrize("name", ["multiple_outputs", "do_xcom_push"])
-def test_keys_can_be_turned_off(driver, name):
-    """For a decorator, Airflow also passes a value that it has inferred."""
-    assert read_keys(driver, review({"path": "a.csv"}, **{name: False}), "path") == [MISSING]
-    arguments = {"task_id": "ask", "subject": "Pay?", name: False}
-    assert read_keys(driver, lambda: ApprovalOperator(**arguments).output, "params_input") == [MISSING]
+@pytest.mark.parametrize(("name", "expected"), [("multiple_outputs", "a.csv"), ("do_xcom_push", MISSING)])
+def test_storing_keys_can_be_turned_off(driver, name, expected):
+    """An argument needs only the result."""
+    assert read_keys(driver, review({"path": "a.csv"}, **{name: False}), "path") == [expected]
+    assert driver.supervisor.xcom("compute", "path") is None
 
 
 @pytest.mark.compat
@@ -167,116 +178,129 @@ def test_a_rule_approves_without_votes_or_exclusions(driver):
     assert read_keys(driver, request, "rows votes excluded diff") == [[], [], [], {}]
 
 
-def test_a_key_replaces_no_other_xcom(driver, caplog):
-    """Nor can it create one that decides which tasks run."""
-    result = {"diff": "own", "votes": "own", "skipmixin_key": "own", "handoff_routing": "own"}
-    request = review(result, edit=["diff"], required_approvals=1)
-    diff, votes, *reserved = read_keys(driver, request, " ".join(result))
-    assert (diff, len(votes), reserved) == ({}, 1, [MISSING, MISSING])
-    assert "XCom 'diff' instead of the result's key" in caplog.text
+@pytest.mark.parametrize("annotation", [Question, dict])
+def test_the_own_key_of_a_result_wins(driver, annotation):
+    """The records of the decision then have other names."""
+    result = {"title": "Fix", "diff": "-a +b", "votes": []}
+    request = review(result, annotation, edit=["title"], required_approvals=1)
+    assert read_keys(driver, request, "diff votes", title="Fixed") == ["-a +b", []]
+    xcom = functools.partial(driver.supervisor.xcom, "compute")
+    assert (xcom("diff"), xcom("votes")) == ("-a +b", [])
+    assert (list(xcom("handoff_diff")), len(xcom("handoff_votes"))) == (["title"], 1)
 
 
-def test_a_key_that_the_function_pushed_stays_with_a_warning(driver, caplog):
-    """Only the corrected key differs from the result."""
+def test_a_key_named_votes_does_not_weaken_distinct_from(driver):
+    """The second request excludes the user who has approved the first."""
+    with DAG("d"):
+        first = review({"votes": []})()
+        second = ApprovalOperator(task_id="second", subject="Pay?", distinct_from="compute")
+        first >> second
+    driver.answer(first.operator, "Approve")
+    assert driver.answer(second, "Approve").state == SUSPENDED
+
+
+@pytest.mark.parametrize(
+    "name",
+    ["skipmixin_key", "handoff_routing", "_link_x", "a/b", "a?b", "a#b", "50%", "x" * 513],
+    ids=range(8),
+)
+def test_a_reserved_or_unsafe_name_is_read_but_not_stored(driver, name):
+    """It could decide which tasks run, or write to another URL."""
+    assert read_keys(driver, review({name: "own", "ok (€)": 1}), name) == ["own"]
+    assert [driver.supervisor.xcom("compute", key) for key in (name, "ok (€)")] == [None, 1]
+
+
+@pytest.mark.parametrize(("count", "expected"), [(1000, 0), (1001, None)])
+def test_too_many_keys_are_read_but_not_stored(driver, count, expected):
+    """Such a result is a lookup table."""
+    request = review({f"k{number}": number for number in range(count)}, approve_if=True)
+    assert read_keys(driver, request, "k7") == [7]
+    assert driver.supervisor.xcom("compute", "k0") == expected
+
+
+def test_the_last_task_stores_no_keys(driver):
+    """No task could pull them."""
+    assert read_keys(driver, review({"path": "a.csv"}), "") == []
+    assert driver.supervisor.xcom("compute", "path") is None
+
+
+def test_the_corrected_key_replaces_the_one_that_the_function_pushed(driver):
+    """Its other XComs can be read too."""
 
     def compute(ti=None):
         ti.xcom_push("path", "a.csv")
         ti.xcom_push("rows", 7)
-        return {"path": "a.csv", "rows": 7}
+        return {"path": "a.csv"}
 
-    request = task.approval(edit=["path"])(compute)
-    assert read_keys(driver, request, "path rows", path="b.csv") == ["a.csv", 7]
-    assert "XCom 'path' instead of the result's key" in caplog.text
-    assert "XCom 'rows'" not in caplog.text
+    assert read_keys(driver, task.approval(edit=["path"])(compute), "path rows", path="b.csv") == ["b.csv", 7]
+    assert driver.supervisor.xcom("compute", "path") == "b.csv"
 
 
-def render_keys(driver, add_request, names, option="Approve", **values):
-    """Answer a request, and return what an f-string with its keys becomes two tasks later."""
+def render_keys(driver, add_request, names, option="Approve", *, rule="all_success", has_edge=True, **values):
+    """Answer a request, and return what an f-string with its keys becomes two tasks later, or the error."""
     received = []
     with DAG("d"):
         request = add_request()
-        text = " ".join(f"{request[name]}" for name in names.split())
-        reader = task(task_id="use")(lambda value: received.append(value))(text)
-        request >> EmptyOperator(task_id="between") >> reader
+        text = " ".join(f"{select(request, name)}" for name in names.split()) or f"{request}"
+        reader = task(task_id="use", trigger_rule=rule)(lambda value: received.append(value))(text)
+        if has_edge:
+            request >> EmptyOperator(task_id="between") >> reader
     driver.answer(request.operator, option, **values)
-    assert driver.start(reader.operator).error is None
-    return received[0]
+    error = driver.start(reader.operator).error
+    return f"Error: {error}" if error else received[0]
 
 
 @pytest.mark.compat
 def test_the_corrected_value_of_a_key_arrives_in_an_f_string(driver):
-    """Keys that no task names are not pushed, and a null is listed only for arguments."""
-    request = review({"path": "a.csv", "note": None, "rows": 7}, edit=["path"])
-    assert render_keys(driver, request, "path note paht", path="b.csv") == "b.csv None None"
-    assert driver.supervisor.xcom("compute", "rows") is None
-    assert driver.supervisor.xcom("compute", "handoff_null_keys") is None
+    """Keys can be nested, and contain quotes."""
+    request = review({"path": "a.csv", "note": None, "size": {"it's": 7}}, edit=["path"])
+    assert render_keys(driver, request, "path note size.it's", path="b.csv") == "b.csv None 7"
 
 
-@pytest.mark.parametrize(
-    ("add_request", "names", "option"),
-    [
-        (review({"path": "a.csv"}), "path", "Reject"),
-        (review({"path": "a.csv"}, multiple_outputs=False), "path", "Approve"),
-        (review({"path": "a.csv"}, do_xcom_push=False), "path", "Approve"),
-        (review(Order(), Order | Question), "margin pin", "Approve"),
-    ],
-    ids=["rejected", "multiple_outputs", "do_xcom_push", "excluded and secret"],
-)
-def test_an_f_string_gets_no_withheld_key(driver, add_request, names, option):
+@pytest.mark.parametrize("names", ["path", ""])
+def test_an_f_string_without_an_edge_fails(driver, names):
+    """It does so even if the answer happens to come first."""
+    assert "Add `compute >> use`" in render_keys(driver, review({"path": "a.csv"}), names, has_edge=False)
+
+
+@pytest.mark.parametrize("annotation", [Question, dict])
+@pytest.mark.parametrize("rule", ["all_success", "all_done"])
+def test_a_misspelled_key_in_an_f_string_fails(driver, annotation, rule):
+    """The error suggests the right one."""
+    text = render_keys(driver, review({"path": "a.csv"}, annotation), "pth", rule=rule)
+    assert "no key 'pth'; did you mean 'path'?" in text
+
+
+@pytest.mark.parametrize("names", ["margin", "pin"])
+def test_an_f_string_gets_no_withheld_field(driver, names):
     """As for an argument."""
-    assert set(render_keys(driver, add_request, names, option).split()) == {"None"}
+    assert render_keys(driver, review(Order(), Order | Question), names).startswith("Error: use reads")
 
 
-@pytest.mark.parametrize(
-    ("arguments", "expected"),
-    [
-        ("task_ids='ask', key='path'", {"path"}),
-        ('key = "path",\n task_ids = "ask"', {"path"}),
-        ("'ask', key='path', default=', key=\"other\")'", {"path"}),
-        ("'ask', None, 'path'", {"path"}),
-        ("['other', 'ask'], dag.dag_id, 'a (b)'", {"a (b)"}),
-        ("map_indexes=range(3), key='path', task_ids=('other', 'ask')", {"path"}),
-        ("task_ids=prefix ~ 'ask', key='path'", {"path"}),
-        ("task_ids='asked', key='path'", set()),
-        ("['other', 'path', 'third']", set()),
-        ("task_ids='ask', key='path' ~ suffix", set()),
-        ("task_ids='ask', key='return_value'", set()),
-        ("task_ids='ask'", set()),
-    ],
-)
-def test_a_template_names_a_key_with_its_arguments_in_any_order(arguments, expected):
-    """Only the key must be a literal."""
+@pytest.mark.parametrize("names", ["path", ""])
+def test_without_a_result_only_another_trigger_rule_gets_none(driver, names):
+    """A report may run after a rejection."""
+    request = review({"path": "a.csv"})
+    assert render_keys(driver, request, names, "Reject", rule="all_done") == "None"
+    assert "compute has no result" in render_keys(driver, request, names, "Reject")
+
+
+def test_an_f_string_gets_none_for_a_comment_that_was_not_entered(driver):
+    """The answer then has no such key."""
+    assert (
+        render_keys(driver, lambda: ApprovalOperator(task_id="ask", subject="Pay?").output, "comment")
+        == "None"
+    )
+
+
+def test_a_callback_needs_no_edge(driver):
+    """It runs after its task, which here is the request itself."""
+    received = []
     with DAG("d"):
         request = ApprovalOperator(task_id="ask", subject="Pay?")
-        request >> ApprovalOperator(task_id="next", subject=f"{{{{ ti.xcom_pull({arguments}) }}}}")
-    assert find_pulled_keys(request) == expected
-
-
-def test_keys_are_found_in_every_value_that_is_rendered():
-    """Tasks that are not downstream cannot rely on the request."""
-
-    class Query:
-        template_fields = ("sql",)
-
-        def __init__(self, sql):
-            self.sql = sql
-
-    use = task(lambda value, other=None: None)
-    with DAG("d"):
-        request = ApprovalOperator(task_id="ask", subject="Pay?").output
-        request >> use.override(task_id="nested")({"queries": [Query(f"{request['object']}")]})
-        request >> use.override(task_id="mapped").partial(other=f"{request['partial']}").expand(value=[1])
-        request >> ApprovalOperator(task_id="form", subject="Go?", params={"path": f"{request['field']}"})
-        request >> use.override(task_id="expanded").expand(value=[f"{request['item']}"])
-        request >> use.override(task_id="kwargs").expand_kwargs([{"value": f"{request['kwargs']}"}])
-        group = task_group(group_id="group")(lambda value: use.override(task_id="inner")(value))
-        request >> group.expand(value=[f"{request['group']}"])
-        use.override(task_id="beside")(f"{request['unconnected']}")
-    assert find_pulled_keys(request.operator) == {"object", "partial", "field", "item", "kwargs", "group"}
-
-
-def test_a_taken_key_needs_no_value_that_airflow_can_serialize(monkeypatch, caplog):
-    """A custom XCom backend can store such a result."""
-    monkeypatch.setattr(comms, "pull_from_database", lambda ti, key: "s3://bucket/reference")
-    outputs.push_missing_values(None, {}, {"model": object()}, {"model"})
-    assert "XCom 'model' instead of the result's key" in caplog.text
+        text = f"{request.output['chosen_options']}"
+        request.on_success_callback = [
+            lambda context: received.append(request.render_template(text, context))
+        ]
+    driver.answer(request, "Approve")
+    assert received == ["['Approve']"]

@@ -169,6 +169,19 @@ def fail_for_moved_item(approval: str, first_tasks: Sequence[str]) -> Denial:
     )
 
 
+def fail_for_replaced_item(approval: str, first_tasks: Sequence[str]) -> Denial:
+    """Fail an instance whose item has changed together with the item of its question."""
+    return Denial(
+        "failed",
+        approval,
+        f"its item and that of {approval} have both changed since {approval} asked, so its answer may be "
+        "about another item",
+        "edited",
+        f"Restore the list and clear this task. Or clear {_describe_asking_again(first_tasks)} If the list "
+        "changes by itself, as with the current time, return it from a task.",
+    )
+
+
 def fail_for_unknown_item(approval: str, first_tasks: Sequence[str]) -> Denial:
     """Fail an instance whose item cannot be compared with the one that was decided."""
     return Denial(

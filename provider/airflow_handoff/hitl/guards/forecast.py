@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
+from airflow_handoff.hitl.guards import rejections
 from airflow_handoff.hitl.guards.consequences import Consequences, OpenRequest, is_excluded, is_skip_certain
 from airflow_handoff.hitl.guards.evidence import InstanceDecision, infer_rejection_routing
 from airflow_handoff.hitl.guards.graph import Graph, Node
@@ -122,16 +123,18 @@ def simulate_decisions(graph: Graph, node: Node, question: QuestionKind) -> dict
     if not rules.is_routing_known:
         return {}
     if question.kind == "approval":
-        decisions = _simulate_approval(graph, node, rules)
-        if question.can_be_revised:
-            decisions.pop(REJECT, None)
+        decisions = simulate_approval(graph, node, rules)
+        rejection = decisions.pop(REJECT, None)
+        if rejection and not question.can_be_revised:
+            decisions[REJECT] = _fail_unless_work_stops(graph, node, rejection)
         return decisions
     mapping = dict(rules.options_mapping)
     branches = {option: node.find_branch_tasks(mapping.get(option, option)) for option in options}
     return {option: _follow_branch(graph, node, branch) for option, branch in branches.items() if branch}
 
 
-def _simulate_approval(graph: Graph, node: Node, rules: TaskRules) -> dict[str, InstanceDecision]:
+def simulate_approval(graph: Graph, node: Node, rules: TaskRules) -> dict[str, InstanceDecision]:
+    """Return the records that the arguments ask for. A rejection may have to fail the task instead."""
     on_reject = rules.on_reject or "skip"
     passes = InstanceDecision("success")
     if on_reject == CONTINUE:
@@ -148,6 +151,13 @@ def _simulate_approval(graph: Graph, node: Node, rules: TaskRules) -> dict[str, 
     if branch:
         return {APPROVE: approval, REJECT: _follow_branch(graph, node, branch, routing.reject_policy)}
     return {APPROVE: approval, REJECT: InstanceDecision("success", routing)}
+
+
+def _fail_unless_work_stops(graph: Graph, node: Node, rejection: InstanceDecision) -> InstanceDecision:
+    routing = rejection.routing
+    if routing is None or not (task_ids := rejections.find_unstopped_tasks(graph, node, routing)):
+        return rejection
+    return InstanceDecision("failed", rejections.route_failure(graph, node, routing, task_ids))
 
 
 def _follow_branch(graph: Graph, node: Node, branch: Sequence[str], policy: str = "all") -> InstanceDecision:

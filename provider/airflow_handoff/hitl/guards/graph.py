@@ -43,6 +43,7 @@ class Node:
     :param kind: ``None`` for a task that decides nothing.
     :param arguments: Its serialized fields, including the arguments of ``partial``.
     :param literal_lists: The items of the lists among *expand_inputs* that are written in the Dag.
+    :param literal_dictionaries: Likewise, with their keys in any order.
     """
 
     task_id: str
@@ -54,6 +55,7 @@ class Node:
     kind: DeciderKind | None
     arguments: Mapping[str, Any]
     literal_lists: tuple[list[Any], ...] = ()
+    literal_dictionaries: tuple[dict[str, Any], ...] = ()
 
     @property
     def is_mapped(self) -> bool:
@@ -159,6 +161,11 @@ class Graph:
             arguments=stored_rules.merge_serialized_fields(task),
             literal_lists=tuple(
                 value for value in map(strip_envelopes, input_lists) if isinstance(value, list)
+            ),
+            literal_dictionaries=tuple(
+                strip_envelopes(value)
+                for value in input_lists
+                if isinstance(value, Mapping) and value.get("__type", "dict") == "dict"
             ),
         )
 

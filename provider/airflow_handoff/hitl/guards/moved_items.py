@@ -1,8 +1,7 @@
 """Detect that an edit of a literal list has given a map index to another item since its request opened.
 
-This is a heuristic. ``[us, eu]`` to ``[eu, us]`` is a move, because a value has another position.
-``[us, eu]`` to ``[US, EU]`` is none, because it may be the same items in other words. Failing every changed
-item would also stop each list that contains the current time.
+An item has *moved* if a value has another position, as from ``[us, eu]`` to ``[eu, us]``. It was *replaced*
+if both the task's item and the question's item differ. If only one of them does, it was merely reworded.
 """
 
 from __future__ import annotations
@@ -33,7 +32,36 @@ def deny_moved_item(
         position = map_index if len(node.expand_inputs) == 1 else None
         if any(_has_moved(old, new, position) for old, new in zip(old_lists, new_lists, strict=False)):
             return denials.fail_for_moved_item(name, _find_first_expanding_tasks(graph, decider))
+    first_ids = _find_first_expanding_tasks(graph, decider)
+    has_other_question = any(
+        _has_other_item(asked_in, graph, name, source_id, map_index) for source_id in {name, *first_ids}
+    )
+    if has_other_question and _has_other_item(asked_in, graph, name, task.task_id, map_index):
+        return denials.fail_for_replaced_item(name, first_ids)
     return None
+
+
+def _has_other_item(old: Graph, new: Graph, decider_id: str, task_id: str, map_index: int) -> bool:
+    """Return whether the literal item of an instance differs between two versions."""
+    item = _describe_item(new, decider_id, task_id, map_index)
+    # A new or renamed task has no item of its own to compare with.
+    old_ids = [task_id] if task_id in old.nodes else list(old.nodes)
+    old_items = [_describe_item(old, decider_id, name, map_index) for name in old_ids]
+    known_items = list(filter(None, old_items))
+    return bool(item and known_items) and item not in known_items
+
+
+def _describe_item(graph: Graph, decider_id: str, task_id: str, map_index: int) -> list[str]:
+    """Return the literal item of an instance as text. In a cross product, that is each whole list."""
+    node = graph.nodes[task_id]
+    lists: list[Sequence[Any]] = list(node.literal_lists)
+    expanded_keys = graph.nodes[decider_id].rules.expanded_keys
+    for keys in expanded_keys.list_keys(task_id) if expanded_keys else ():
+        values = next((values for values in node.literal_dictionaries if values.keys() == set(keys)), {})
+        lists.append([(key, values.get(key)) for key in keys])
+    if len(node.expand_inputs) == 1:
+        lists = [items[map_index] for items in lists if map_index < len(items)]
+    return sorted(map(_dump_value, lists))
 
 
 def _list_literal_inputs(graph: Graph, decider_id: str, task_id: str) -> list[Sequence[Any]]:

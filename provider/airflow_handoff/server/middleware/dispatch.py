@@ -37,7 +37,7 @@ _RECORD_PATH = re.compile(
     r"/api/v2/dags/([^/]+)/dagRuns/([^/]+)/taskInstances/([^/]+)/(xcomEntries|state-store)(?:/(.*))?$",
     re.DOTALL,
 )
-_INTERCEPTED_XCOMS = (XCom.RUN_NOTE, XCom.ONCE, XCom.DRAFT, XCom.OUTCOME, XCom.OUTCOME_SUMMARY)
+_INTERCEPTED_XCOMS = (XCom.RUN_NOTE, XCom.ONCE, XCom.DRAFT, XCom.BATCH, XCom.OUTCOME, XCom.OUTCOME_SUMMARY)
 
 
 class HandoffMiddleware:
@@ -179,7 +179,7 @@ class HandoffMiddleware:
         elif is_call and (calls := _try_import("middleware.worker_calls")):
             if method == "GET":
                 await self._transform_response(calls.serve_read, {200, 404}, scope, receive, send)
-            elif xcom == XCom.DRAFT:
+            elif xcom in (XCom.DRAFT, XCom.BATCH):
                 await calls.serve_private_push(self.app, scope, receive, send)
             else:
                 await self._transform_response(calls.serve_push, {201}, scope, receive, send)

@@ -7,11 +7,14 @@ from __future__ import annotations
 
 import logging
 from collections import Counter
+from typing import Any
 
+from airflow_handoff._schema import keys
+from airflow_handoff._schema.envelopes import unwrap_mapping
 from airflow_handoff.compat.executors import starts_containers
 from airflow_handoff.compat.versions import HAS_CLEAN_START_REJECTION
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
-from airflow_handoff.server.known_dags import may_have_approvals
+from airflow_handoff.server.known_dags import KNOWN_DAGS, may_have_approvals
 from airflow_handoff.server.middleware.fallback import FAILURE_MESSAGE
 
 log = logging.getLogger(__name__)
@@ -27,7 +30,9 @@ def check_start(exchange: Exchange) -> BufferedResponse:
     context = reply.parse_json() or {}
     # A task that resumes passed the check when it started, and its external job may be running.
     if context.get("next_method"):
-        return reply
+        is_request = keys.STATE in unwrap_mapping(context.get("next_kwargs") or {})
+        return _offer_batches(reply, context) if is_request else reply
+    dag_id = (context.get("dag_run") or {}).get("dag_id")
     try:
         from airflow_handoff.server.services.tasks import starts  # This can fail with a later Airflow.
 
@@ -35,14 +40,13 @@ def check_start(exchange: Exchange) -> BufferedResponse:
         denial = starts.enforce_approvals(ti_id)
     except Exception as error:
         log.exception("Could not check the approvals for %s", path)
-        dag_id = (context.get("dag_run") or {}).get("dag_id")
         if dag_id and not may_have_approvals([dag_id]):
             UNCHECKED_START_COUNTS[type(error).__name__] += 1
             return reply
         # The worker repeats the call, and Airflow accepts a duplicate start.
         return reply.copy_with_json({"detail": FAILURE_MESSAGE}, 503)
     if denial is None:
-        return reply
+        return _offer_batches(reply, context) if dag_id in KNOWN_DAGS else reply
     state, reason = denial
     if HAS_CLEAN_START_REJECTION and starts_containers():
         # With any other state, the container fails, and the executor keeps it or launches another.
@@ -51,3 +55,9 @@ def check_start(exchange: Exchange) -> BufferedResponse:
     return reply.copy_with_json(
         {"detail": {"reason": "invalid_state", "message": reason, "previous_state": state}}, 409
     )
+
+
+def _offer_batches(reply: BufferedResponse, context: dict[str, Any]) -> BufferedResponse:
+    """Tell the task that it can push its keys in one call. A push has no reply in which to confirm that."""
+    variables = [*(context.get("variables") or ()), {"key": keys.XCom.BATCH, "value": ""}]
+    return reply.copy_with_json({**context, "variables": variables})

@@ -21,7 +21,7 @@ from airflow_handoff._airflow.plugin_calls import RequesterInfo
 from airflow_handoff._airflow.supervisor import limits
 from airflow_handoff._schema import entries
 from airflow_handoff._schema.keys import OBJECT_SUFFIX, Call, XCom
-from airflow_handoff._store import attempts, audit_log, dags, notes, records
+from airflow_handoff._store import attempts, audit_log, dags, notes, records, xcom_writes
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.compat import settings
 from airflow_handoff.hitl.delivery.encoding import decode_json
@@ -171,6 +171,8 @@ def _store_pushed_value(record: RequestRecord, key: str, value: Any) -> None:
         audit_log.append_entry(details, record, record.task_id)
     elif key == XCom.DRAFT:
         drafts.store_draft(record, value["round"], value["content"])
+    elif key == XCom.BATCH:
+        xcom_writes.store_xcoms(record, value)
     elif key.startswith(XCom.FILE) and key.endswith(OBJECT_SUFFIX):
         request_files.record_object(record, key.removeprefix(XCom.FILE).removesuffix(OBJECT_SUFFIX), value)
     elif key.startswith(XCom.FILE):

@@ -1,7 +1,8 @@
 """Histories that sort and reword the literal items of a mapped approval. The oracle compares by value.
 
 - A region is deployed only if a user has approved a question that named it.
-- Only a deployment whose region is not the one in its question is stopped, and its note says how to finish.
+- A deployment is stopped only if its region is not the one in its question, or if both were reworded.
+- The note of a stopped deployment says how to finish.
 """
 
 from __future__ import annotations
@@ -19,6 +20,8 @@ from airflow_handoff.operators.hitl import ApprovalOperator
 
 REGIONS = ("us", "eu", "ap")
 FORMS = ("list", "dictionary", "kwargs", "records", "prepared", "group")
+#: In these, the wording is part of the items of both tasks.
+_FORMS_WITH_LABELS = ("dictionary", "kwargs", "records")
 _ACTIONS = ("answer", "answer", "answer_all", "sort", "reword", "sort_and_reword", "sort_and_reword")
 
 
@@ -150,7 +153,7 @@ class ItemHistory:
         self.log.append(f"Following the note: {note}")
         self.stopped.clear()
         if self.random.random() < 0.5:
-            self.regions = self.plan.regions
+            self.regions, self.wording = self.plan.regions, "Deploy"
             self._deploy()
             self.run.call("bob", "POST", f"{self.run.path}/clear", dry_run=False, only_failed=True)
         else:
@@ -182,5 +185,8 @@ class ItemHistory:
         require(self.approved.issuperset(self._list_deployed()), "rejected item ran", self.run.paid)
         for index in set(self._list_indexes("pay", "failed")) - self.stopped:
             has_moved = self._read_shown_region(index) != self.regions[index]
-            require(has_moved, "item that has not moved is stopped", self.run.note(f"pay/{index}"))
+            is_replaced = self.wording != "Deploy" and self.plan.form in _FORMS_WITH_LABELS
+            require(
+                has_moved or is_replaced, "item that has not moved is stopped", self.run.note(f"pay/{index}")
+            )
             self.stopped.add(index)

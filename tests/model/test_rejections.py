@@ -1,0 +1,204 @@
+"""No work runs against a rejection or a correction, however the Dag is wired, and honest Dags still work."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+import pytest
+from airflow.providers.standard.operators import hitl as standard
+from airflow.sdk import Asset, AssetAlias, task, task_group
+from dev.payments import Payments, add_step, invoices, pay, review
+from tests.model.test_next_steps import read_sentences
+
+from airflow_handoff.compat.versions import HAS_REGIONS
+from airflow_handoff.findings import ignore_findings
+from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalSummaryOperator
+
+pytestmark = pytest.mark.filterwarnings("ignore:Dag .*:UserWarning")
+MIN_ONE = "none_failed_min_one_success"
+
+
+@task
+def total():
+    return 4200
+
+
+def ask(**arguments):
+    return ApprovalOperator(task_id="ask", subject="Pay?", **arguments)
+
+
+def add_join(add_approval=ask, rule=MIN_ONE, prepare_rule="all_success", **arguments):
+    amount = total()
+    payment = pay.override(trigger_rule=rule)(amount)
+    amount >> add_approval(**arguments) >> add_step("prepare", trigger_rule=prepare_rule) >> payment
+    return payment
+
+
+def add_paths(add_chooser):
+    approval, other = ask(), add_step("other")
+    add_chooser() >> [approval, other]
+    return approval >> add_step("prepare"), other
+
+
+@pytest.mark.compat
+def test_rejection_before_a_join_is_recorded_and_fails_without_retries(airflow):
+    run = Payments(airflow, lambda: add_join(retries=2))
+    assert read_sentences(run) == "Approve continues with `prepare`. Reject fails this task."
+    run.answer("ask", "Reject")
+    assert (run.state("ask"), run.state("pay"), run.paid) == ("failed", "upstream_failed", [])
+    assert all(word in str(airflow.last_error) for word in (" pay ", "none_failed.", "fail_on_reject=True"))
+    assert '"outcome": "rejected"' in airflow.read_audit_log(run.dag_id)
+    run.clear("ask", include_downstream=True)
+    run.answer("ask", "Approve")
+    assert run.paid == [4200]
+
+
+def add_branch_around():
+    join = pay.override(trigger_rule=MIN_ONE)(4200)
+    branch = task.branch(task_id="choose")(lambda: "ask")()
+    branch >> ask() >> add_step("prepare") >> join
+    branch >> join
+
+
+def add_summary_join():
+    amount = total()
+    summary = ApprovalSummaryOperator(task_id="summary")
+    amount >> ask() >> summary >> add_step("prepare") >> pay.override(trigger_rule=MIN_ONE)(amount)
+
+
+@pytest.mark.parametrize(
+    "build",
+    [
+        add_branch_around,
+        add_summary_join,
+        pytest.param(lambda: add_join(prepare_rule="all_done"), id="the failure does not stop prepare"),
+    ],
+)
+def test_join_does_not_run_after_a_rejection(airflow, build):
+    run = Payments(airflow, build)
+    run.answer("ask", "Reject")
+    assert run.paid == []
+    assert run.state("prepare") in ("skipped", "upstream_failed")
+
+
+@pytest.mark.skipif(not HAS_REGIONS, reason="Loops require Airflow 3.4.")
+def test_join_in_a_loop_does_not_run_after_a_rejection(airflow):
+    run = Payments(airflow, lambda: task_group(group_id="round")(add_join).loop(max_iterations=1))
+    ti = airflow.task_instance(run.dag_id, "round.ask")
+    region = f"?region_id={ti.region_id}&region_index={ti.region_index}"
+    path = f"{run.path}/taskInstances/round.ask/-1/hitlDetails{region}"
+    assert run.call("ada", "PATCH", path, chosen_options=["Reject"], params_input={}).is_success
+    assert (airflow.task_instance(run.dag_id, "round.ask").state, run.paid) == ("failed", [])
+
+
+def test_request_that_the_standard_provider_has_opened_is_protected_too(airflow):
+    run = Payments(
+        airflow, lambda: add_join(lambda: standard.ApprovalOperator(task_id="ask", subject="Pay?"))
+    )
+    run.deploy(add_join)
+    run.answer("ask", "Reject")
+    assert (run.state("ask"), run.paid) == ("failed", [])
+
+
+def add_quarantine():
+    amount = total()
+    paths = [add_step("load"), add_step("quarantine")]
+    amount >> ask(on_reject="branch:quarantine") >> paths >> pay.override(trigger_rule=MIN_ONE)(amount)
+
+
+def add_short_circuit():
+    ends = add_paths(task.short_circuit(task_id="is_due")(lambda: True))
+    list(ends) >> pay.override(trigger_rule=MIN_ONE)(4200)
+
+
+@pytest.mark.parametrize(
+    "build",
+    [
+        pytest.param(lambda: add_join(rule="none_failed"), id="report"),
+        pytest.param(lambda: ignore_findings(add_join(), "runs-after-rejection"), id="silenced"),
+        add_quarantine,
+        add_short_circuit,
+    ],
+)
+def test_intended_join_still_runs_after_a_rejection(airflow, build):
+    run = Payments(airflow, build)
+    assert "fails" not in read_sentences(run)
+    run.answer("ask", "Reject")
+    assert (run.state("ask"), run.paid) == ("success", [4200])
+
+
+def add_drop(rule):
+    tables = invoices()
+    backups = task(task_id="backup")(lambda table: None).expand(table=review.expand(invoice=tables))
+    backups >> pay.override(trigger_rule=rule).expand(value=tables)
+
+
+@pytest.mark.parametrize(
+    ("rule", "option", "dropped"),
+    [("all_success", "Reject", ""), ("all_success", "Approve", "ABC"), ("none_failed", "Reject", "ABC")],
+)
+def test_rejected_table_is_dropped_only_if_the_trigger_rule_asks_for_it(airflow, rule, option, dropped):
+    run = Payments(airflow, lambda: add_drop(rule))
+    assert ("Reject fails" in read_sentences(run, "review", 1)) == (rule == "all_success")
+    for index, answer in enumerate(("Approve", option, "Approve")):
+        run.answer("review", answer, index=index)
+    assert sorted(run.paid) == list(dropped)
+
+
+# -- Assets
+
+
+def count_events(run):
+    response = run.airflow.call("admin", "GET", f"/api/v2/assets/events?source_dag_id={run.dag_id}")
+    return response.json()["total_entries"]
+
+
+def add_to_alias(context):
+    context["outlet_events"][AssetAlias("any_prices")].add(Asset("prices"))
+
+
+@pytest.mark.compat
+def test_mapped_approval_emits_an_event_for_each_approved_item(airflow):
+    run = Payments(airflow, lambda: review.override(outlets=[Asset("prices")]).expand(invoice=[*"ABC"]))
+    for index, option in enumerate(("Approve", "Reject", "Approve")):
+        run.answer("review", option, index=index)
+    assert (run.state("review", 1), count_events(run)) == ("success", 2)
+
+
+def test_rejection_by_timeout_emits_no_event_through_an_alias(airflow):
+    arguments = {"outlets": [Asset("prices"), AssetAlias("any_prices")], "pre_execute": add_to_alias}
+    run = Payments(
+        airflow, lambda: ask(response_timeout=timedelta(hours=1), defaults="Reject", **arguments) >> pay(1)
+    )
+    airflow.clock.shift(timedelta(hours=2))
+    airflow.advance(run.dag_id)
+    assert (run.state("ask"), run.state("pay"), count_events(run)) == ("success", "skipped", 0)
+
+
+# -- Corrections
+
+
+@pytest.mark.parametrize(("value", "state", "paid"), [(399, "failed", []), (4200, "success", [4200])])
+def test_input_is_paid_only_if_nobody_has_corrected_it(airflow, value, state, paid):
+    def build():
+        amount = total()
+        review.override(edit=True, retries=1)(amount) >> pay(amount)
+
+    run = Payments(airflow, build)
+    run.answer("review", "Approve", value=value)
+    assert (run.state("review"), run.paid) == (state, paid)
+
+
+# -- Replaced items
+
+
+def test_replaced_item_inherits_no_approval(airflow):
+    def deploy_to(*regions):
+        return lambda: review.expand(invoice=list(regions)) >> pay.expand(value=list(regions))
+
+    run = Payments(airflow, deploy_to("eu", "us"))
+    run.answer("review", "Approve", index=0)
+    run.deploy(deploy_to("asia", "us"))
+    run.answer("review", "Approve", index=1)
+    assert (run.paid, run.state("pay", 0)) == (["us"], "failed")
+    assert "return it from a task" in run.note("pay/0")
