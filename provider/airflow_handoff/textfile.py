@@ -7,6 +7,8 @@ import functools
 import io
 import json
 import re
+from collections import Counter
+from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -56,13 +58,15 @@ def read_user_text(path: Path) -> str:
 
 
 def read_yaml(path: Path) -> Any:
-    """Parse a YAML or JSON file that a user has typed, with :func:`build_strict_loader`.
+    """Parse a file that a user has typed: JSON if it has that suffix, and otherwise YAML.
 
     :raises OSError: If the file cannot be read or parsed.
     """
     import yaml
 
     data = read_user_bytes(path)
+    if path.suffix.lower() == ".json":  # YAML 1.1 takes 1e-05 for text, and refuses surrogate pairs.
+        return _parse_json_file(path, data)
     try:
         return load_yaml(data, build_strict_loader())
     except yaml.YAMLError as error:
@@ -72,9 +76,24 @@ def read_yaml(path: Path) -> Any:
         raise OSError(errno.EINVAL, f"invalid YAML: {error}", str(path)) from None
 
 
-def load_json(text: str | bytes) -> Any:
+def _parse_json_file(path: Path, data: bytes) -> Any:
+    try:
+        return load_json(data, _build_unique_mapping)
+    except ValueError as error:
+        raise OSError(errno.EINVAL, f"invalid JSON: {error}", str(path)) from None
+
+
+def _build_unique_mapping(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    for key, count in Counter(key for key, _ in pairs).most_common(1):
+        if count > 1:
+            raise ValueError(f"the key {key!r} is repeated")
+    return dict(pairs)
+
+
+def load_json(text: str | bytes, build_object: Callable[[list[tuple[str, Any]]], Any] | None = None) -> Any:
     """Parse JSON.
 
+    :param build_object: Gets the members of each object.
     :raises ValueError: If it is invalid or exceeds a limit.
     """
     _check_size(text)
@@ -88,7 +107,7 @@ def load_json(text: str | bytes) -> Any:
             _check_depth(depth)
         elif first_character in "]}":
             depth -= 1
-    return json.loads(text)
+    return json.loads(text, object_pairs_hook=build_object)
 
 
 def load_yaml(text: str | bytes, loader: Any = None) -> Any:

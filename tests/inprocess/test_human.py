@@ -479,3 +479,5 @@ def test_a_list_of_options_and_a_date_are_entered(human: Human) -> None:
     assert (result["chosen_options"], result["params_input"]) == (["a", "b"], {"start": "2027-03-04"})
     with pytest.raises(TypeError, match="must be a string, got 1"):
         human.will("ask", [1])
+    with pytest.raises(TypeError, match="must be a timedelta"):
+        human.will("ask", "a", after="2:30")

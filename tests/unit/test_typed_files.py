@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from datetime import date, timedelta
 
 import pytest
@@ -83,3 +84,14 @@ def test_another_encoding_is_named(read):
     """It is not guessed."""
     with pytest.raises(AnswersUnreadable, match=r"line 2: .* save it as UTF-8"):
         read("- task: ask\n  choose: Grüße\n", "cp1252")
+
+
+def test_a_json_file_is_read_as_json(tmp_path):
+    """YAML 1.1 would make the number text, and refuse the escaped emoji."""
+    path = tmp_path / "answers.json"
+    form = {"rate": 1e-05, "note": "\N{THUMBS UP SIGN}"}
+    path.write_text(json.dumps([{"task": "ask", "choose": "OK", "form": form}]))
+    assert read_answers(path)[0].form == form
+    path.write_text('[{"task": "first", "task": "second", "choose": "OK"}]')
+    with pytest.raises(AnswersUnreadable, match="'task' is repeated"):
+        read_answers(path)

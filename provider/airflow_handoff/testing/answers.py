@@ -110,8 +110,8 @@ def _parse_answer(path: Path, number: int, item: object) -> ScriptedAnswer:
     options = choice if isinstance(choice, list) else [choice]
     if choice is not None and not all(isinstance(option, str) for option in options):
         raise AnswersUnreadable(
-            f"{path}: answer {number}: choose: expected an option or a list of options. "
-            'Quote options such as "Yes" or "1", which YAML would read as a boolean or a number.'
+            f"{path}: answer {number}: choose: expected an option or a list of options, got {choice!r}. "
+            'Quote options such as "Yes" or "1", which YAML would read as a boolean, a number or a date.'
         )
     try:
         return _Item.model_validate(item).to_scripted_answer()

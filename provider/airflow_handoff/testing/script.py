@@ -63,6 +63,10 @@ class ScriptedAnswer:
     exclude: Mapping[Any, str | None] = field(default_factory=dict)
     final: bool = False
 
+    def __post_init__(self) -> None:
+        if not isinstance(self.after, timedelta):
+            raise TypeError(f'"after" of {self.task!r} must be a timedelta, got {self.after!r}.')
+
     @property
     def times_out(self) -> bool:
         """Whether this represents a timeout."""
@@ -235,4 +239,6 @@ class Script:
         unused_answers = [*self.in_order, *self.answers]
         if unused_answers:
             descriptions = ", ".join(map(str, unused_answers))
-            raise UnusedAnswers(f"These answers were never used: {descriptions}.")
+            is_delayed = any(answer.after for answer in unused_answers)
+            hint = " A delayed answer is not used if its request times out first." if is_delayed else ""
+            raise UnusedAnswers(f"These answers were never used: {descriptions}.{hint}")

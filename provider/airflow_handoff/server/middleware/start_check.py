@@ -30,7 +30,8 @@ def check_start(exchange: Exchange) -> BufferedResponse:
     context = reply.parse_json() or {}
     # A task that resumes passed the check when it started, and its external job may be running.
     if context.get("next_method"):
-        is_request = keys.STATE in unwrap_mapping(context.get("next_kwargs") or {})
+        kwargs = context.get("next_kwargs")  # Another provider's can be encrypted text.
+        is_request = isinstance(kwargs, dict) and keys.STATE in unwrap_mapping(kwargs)
         return _offer_batches(reply, context) if is_request else reply
     dag_id = (context.get("dag_run") or {}).get("dag_id")
     try:
