@@ -11,6 +11,7 @@ from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from typing import Any
 
+from pendulum import FixedTimezone
 from pydantic import RootModel, TypeAdapter
 
 from airflow_handoff._request.once import TypePaths
@@ -99,7 +100,8 @@ def _parse_text(type_name: str, text: str) -> object:
         return Decimal(text)
     value = _build_adapter(type_name).validate_python(text)
     if isinstance(value, datetime | time) and (offset := value.utcoffset()) is not None:
-        return value.replace(tzinfo=timezone(offset))  # Airflow cannot store Pydantic's time zone class.
+        # Airflow 3.1 cannot store Pydantic's time zone class, or an offset of the standard library.
+        return value.replace(tzinfo=FixedTimezone(int(offset.total_seconds())) if offset else timezone.utc)
     return value
 
 

@@ -39,7 +39,7 @@ class Change(NamedTuple):
     def get_part(self, value: Any) -> Any:
         """Return that place of the whole value, or the mask that covers it."""
         for step in self.path:
-            if not isinstance(value, dict | list):
+            if isinstance(value, str):
                 break
             value = value[step]
         return value

@@ -131,12 +131,12 @@ class FunctionRequest:
                 "with initial values."
             )
 
-    def find_form_errors(self, answer: Answer, state: RequestState | None = None) -> Sequence[str]:
+    def find_form_errors(self, answer: Answer, state: RequestState) -> Sequence[str]:
         """Return the reasons why the task's model does not accept the answer, if it has a model."""
         if self.form_model is None:
             return ()
         fill = self._describe_model(self.form_model).fill_with_answer
-        return arguments.collect_errors(fill, state.question.form if state else {}, answer.params_input)
+        return arguments.collect_errors(fill, state.question.form, answer.params_input)
 
     def find_missing_secrets(self, answer: Answer) -> Sequence[str]:
         """Return the errors for the secrets of the task's model that a valid answer has not entered."""

@@ -5,11 +5,12 @@ from __future__ import annotations
 
 import json
 from dataclasses import dataclass
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from zoneinfo import ZoneInfo
 
 import pytest
+from pendulum import FixedTimezone
 from pydantic import BaseModel, Field, RootModel, field_serializer
 from tests.unit.operators.conversations import AskingRun
 
@@ -18,7 +19,7 @@ from airflow_handoff.decorators import ask, once
 
 DAY = date(2027, 1, 15)
 PRICE = Decimal("42.50")
-NOON = datetime(2027, 1, 15, 12, tzinfo=timezone(timedelta(hours=1)))
+NOON = datetime(2027, 1, 15, 12, tzinfo=FixedTimezone(3600))
 
 
 class Invoice(BaseModel):
@@ -78,7 +79,13 @@ def test_types_are_kept(driver, function, expected):
 
 @pytest.mark.compat
 def test_a_function_can_calculate_with_the_results_and_return_them(driver):
-    run = AskingRun(driver, lambda: [once("total", lambda: Decimal(42)) * 2, once("now", lambda: NOON)])
+    run = AskingRun(
+        driver,
+        lambda: [
+            once("total", lambda: Decimal(42)) * 2,
+            once("now", lambda: NOON.astimezone(ZoneInfo("Asia/Tokyo"))),
+        ],
+    )
     assert run.result == [84, NOON]
 
 
