@@ -16,6 +16,8 @@ def is_nobody(users: object) -> bool:
     """Return whether a value names no user. Without native rendering, Jinja writes ``None`` as text."""
     if isinstance(users, str):
         return users in ("", "None")
+    if isinstance(users, list | tuple):
+        return all(map(is_nobody, users))
     return rendering.is_nothing(users) or (isinstance(users, Sized) and len(users) == 0)
 
 

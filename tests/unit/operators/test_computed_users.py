@@ -58,6 +58,7 @@ CASES = {
     "literal star": (lambda _: approval(assigned_users="*"), None, []),
     "result": (lambda source: approval(assigned_users=source), [], FAILS),
     "result with a policy": (lambda source: approval(assigned_users=source, comment="required"), [], FAILS),
+    "item of a list": (lambda source: approval(assigned_users=[source]), "", FAILS),
     "result is a star": (lambda source: approval(assigned_users=source), "*", []),
     "result has users": (lambda source: approval(assigned_users=source), ["ada"], ["ada"]),
     "template": (lambda _: approval(assigned_users="{{ params.get('owners', []) }}"), None, FAILS),

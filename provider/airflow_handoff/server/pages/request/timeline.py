@@ -380,7 +380,8 @@ def convert_log_entry(log_entry: AnyLogEntry) -> TimelineEntry:
         case kinds.Withdrawn(note=note):
             return replace(entry, comment=note)
         case kinds.Reassigned(note=note, delegator=delegator, receiver=receiver):
-            origin = [] if delegator == entry.user else [("from", str(delegator))]
+            preposition = "for" if receiver == delegator else "from"
+            origin = [] if delegator == entry.user else [(preposition, str(delegator))]
             target = [] if receiver == delegator else [("to", str(receiver))]
             return replace(entry, comment=note, other_users=[*origin, *target])
         case kinds.Unreadable(problem=problem):

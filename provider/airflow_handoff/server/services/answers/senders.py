@@ -31,7 +31,10 @@ def authorize_sender(
     viewer = Viewer(user)
     if request is not None and request.state is not None:
         if denial := viewer.check_access(request).denial:
-            raise ApiError(403, f"{denial.reason} {_REMEDY}", code=denial.code)
+            reason = denial.reason
+            if denial.code == "not_assigned":  # That reason lists the system among the assignees.
+                reason = _describe_unassigned_sender(str(user.get_name()))
+            raise ApiError(403, f"{reason} {_REMEDY}", code=denial.code)
         return
     is_settled = senders is not None and _check_listed_senders(viewer, dag_id, senders)
     is_early = request is None or request.status is RequestStatus.NOT_ASKED
@@ -48,11 +51,13 @@ def _check_listed_senders(viewer: Viewer, dag_id: str, senders: Senders) -> bool
     """Return whether the user is certainly admitted, and raise if they are certainly not."""
     if denial := viewer.find_dag_denial(dag_id):
         raise ApiError(403, denial.reason)
-    if not senders.manual:
-        raise ApiError(403, f"This callback does not have manual=True. {_REMEDY}", code="not_assigned")
     assignees = [Respondent(id=user_id, name=name) for user_id, name in senders.assignees]
     user, is_admitted = viewer.check_assignment(assignees)
     is_delegate = any(grant.receiver in user.known_by for grant in viewer.delegations)
-    if not is_admitted and not is_delegate:
-        raise ApiError(403, f"{user.name} is not assigned to this callback. {_REMEDY}", code="not_assigned")
+    if not senders.manual or not (is_admitted or is_delegate):
+        raise ApiError(403, f"{_describe_unassigned_sender(user.name)} {_REMEDY}", code="not_assigned")
     return is_admitted
+
+
+def _describe_unassigned_sender(name: str) -> str:
+    return f"{name} may answer this callback only if it has manual=True, and its assigned_users admit them."

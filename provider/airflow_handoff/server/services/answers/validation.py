@@ -367,6 +367,7 @@ def find_restriction(request: StoredRequest, viewer: Viewer) -> Restriction:
 
 def _explain_access(request: StoredRequest, access: Access, viewer: Viewer) -> Restriction:
     now = datetime.now(timezone.utc)
+    state = request.state
     denial = access.denial
     closed_options = access.closed_options
     if denial is not None and denial.code is None:
@@ -378,7 +379,9 @@ def _explain_access(request: StoredRequest, access: Access, viewer: Viewer) -> R
     if denial is not None and denial.code == "not_assigned":
         names = ", ".join(assignee.name for assignee in request.list_current_assignees(now))
         if isinstance(viewer.user, SignedUser) or not request.can_refresh_assignees(now):
-            return Restriction(f"You cannot answer this request. It is assigned to {names}.", closed_options)
+            clause = ", and does not allow delegation" if state and not state.allows_delegation else ""
+            text = f"You cannot answer this request. It is assigned to {names}{clause}."
+            return Restriction(text, closed_options)
         return Restriction(
             f"This request is assigned to {names}. If you answer, your eligibility is checked again."
         )
