@@ -20,34 +20,41 @@ class LookupOperator(ApprovalOperator):
     """Finds its assignees when it runs."""
 
     def execute(self, context):
+        """Find nobody."""
         self.assigned_users = []
         return super().execute(context)
 
 
 def approval(**arguments):
+    """Return a plain approval."""
     return ApprovalOperator(**{"task_id": "ask", "subject": "Pay?"} | arguments)
 
 
 def each(**arguments):
+    """Return an approval to expand."""
     return ApprovalOperator.partial(task_id="ask", **arguments)
 
 
 def enforce(operator, users):
+    """Set the assignees as a cluster policy does."""
     set_argument(operator, "assigned_users", users)
     return operator
 
 
 def question(users, **arguments):
+    """Return a task whose function computes the assignees."""
     return task.approval(task_id="ask", **arguments)(
         lambda: Question(result=1, assigned_users=users)
     )().operator
 
 
 def asking(users, **arguments):
+    """Return a task that passes them to ``ask()``."""
     return task.asking(task_id="ask", **arguments)(lambda: ask("Pay?", assigned_users=users))().operator
 
 
 def escalating(users):
+    """Return a callback that escalates to them."""
     return ExternalCallbackOperator(task_id="ask", on_fatal="hitl_escalate", escalate_to=users)
 
 
