@@ -62,6 +62,13 @@ func (p ApprovalPolicy) arguments() (arguments object, err error) {
 	if p.AssignedUsers != nil { // an empty list must not turn into "any user"
 		arguments["assigned_users"] = p.AssignedUsers
 	}
+	for name, schema := range p.Params {
+		initial, hasDefault := schema["default"]
+		if plain, err := codec.NormalizeLiteral(initial); hasDefault && err == nil { // convert has reported any error
+			text, fullSchema := describeField(plain, schema)
+			arguments["params"].(object)[name] = merge(fullSchema, object{"default": text})
+		}
+	}
 	if p.DenySelfApproval {
 		arguments["allow_self_approval"] = false
 	}

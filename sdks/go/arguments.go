@@ -24,9 +24,15 @@ func TypedWithDefaults[A, R any](function func(*Context, A) (R, error), defaults
 	return adaptFunction(function, defaults, bindWithDefault)
 }
 
-// Returning adapts a function without arguments and with a typed result to a Function.
+// Returning adapts a function without arguments and with a typed result to a Function. The task fails if the Dag
+// passes a value. The result of another task may be passed, as a dependency.
 func Returning[R any](function func(*Context) (R, error)) Function {
-	return func(ctx *Context) (any, error) { return function(ctx) }
+	return func(ctx *Context) (any, error) {
+		if names := ctx.listLiteralArguments(); len(names) > 0 && !ctx.bound {
+			return nil, fmt.Errorf("the function takes no arguments, got %s; register it with Typed", strings.Join(names, ", "))
+		}
+		return function(ctx)
+	}
 }
 
 func adaptFunction[A, R any](function func(*Context, A) (R, error), defaults A, set binder) Function {
@@ -60,10 +66,14 @@ func (c *Context) bind(into reflect.Value, set binder) error {
 	}
 	fields := codec.Fields(into.Type())
 	values := make([]codec.Raw, len(fields))
+	modes := make([]codec.Mode, len(fields))
 	for name, value := range arguments {
 		if n := codec.Find(fields, name); n >= 0 {
 			if values[n], err = codec.Append(nil, value); err != nil {
 				return fmt.Errorf("%s: %w", name, err)
+			}
+			if c.isLiteralArgument(name) {
+				modes[n] = codec.Literal
 			}
 		} else if c.resumed == nil { // a resume function may ignore the event
 			return fmt.Errorf("%s has no field for %q", into.Type(), name)
@@ -72,7 +82,7 @@ func (c *Context) bind(into reflect.Value, set binder) error {
 	for n, field := range fields {
 		target, err := field.In(into)
 		if err == nil {
-			err = set(target, field, values[n])
+			err = set(target, field, values[n], modes[n])
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", field.Name, err)
@@ -81,14 +91,32 @@ func (c *Context) bind(into reflect.Value, set binder) error {
 	return nil
 }
 
-// binder sets a field from its argument, which is nil if it is missing.
-type binder func(target reflect.Value, field codec.Field, value codec.Raw) error
+// listLiteralArguments returns the names of the values that the Dag passes, without the defaults of a stub.
+func (c *Context) listLiteralArguments() (names []string) {
+	for _, entry := range c.tiContext.ArgBindings {
+		binding, _ := entry.(object)
+		if name, _ := binding["name"].(string); binding["kind"] == "literal" && binding["from_default"] != true && c.resumed == nil {
+			names = append(names, name)
+		}
+	}
+	return names
+}
 
-func bindRequired(target reflect.Value, field codec.Field, value codec.Raw) error {
+func (c *Context) isLiteralArgument(name string) bool {
+	return c.resumed == nil && slices.ContainsFunc(c.tiContext.ArgBindings, func(entry any) bool {
+		binding, _ := entry.(object)
+		return binding["name"] == name && binding["kind"] == "literal"
+	})
+}
+
+// binder sets a field from its argument, which is nil if it is missing.
+type binder func(target reflect.Value, field codec.Field, value codec.Raw, mode codec.Mode) error
+
+func bindRequired(target reflect.Value, field codec.Field, value codec.Raw, mode codec.Mode) error {
 	optional := field.Optional() || target.Kind() == reflect.Pointer
 	err := fmt.Errorf("the argument is missing and has no default")
 	if value != nil {
-		err = value.Decode(target.Addr().Interface(), codec.Exact)
+		err = value.Decode(target.Addr().Interface(), mode)
 	}
 	if optional && value.IsNil() {
 		return nil
@@ -96,12 +124,12 @@ func bindRequired(target reflect.Value, field codec.Field, value codec.Raw) erro
 	return err
 }
 
-func bindWithDefault(target reflect.Value, _ codec.Field, value codec.Raw) error {
+func bindWithDefault(target reflect.Value, _ codec.Field, value codec.Raw, mode codec.Mode) error {
 	if value == nil {
 		return nil
 	}
 	target.SetZero() // decoding must not write through a map or pointer of the defaults
-	return value.Decode(target.Addr().Interface(), codec.Exact)
+	return value.Decode(target.Addr().Interface(), mode)
 }
 
 // arguments returns the arguments of the function that is about to run, and fetches those that are XComs.

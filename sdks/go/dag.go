@@ -47,6 +47,11 @@ type DagTask struct {
 	resumes         map[string]Function
 }
 
+// MarshalJSON returns an error, because Airflow passes the result of a task only as a whole argument.
+func (d DagTask) MarshalJSON() ([]byte, error) {
+	return nil, fmt.Errorf("the task %s cannot be part of a value; pass each task as an argument of its own", d.id)
+}
+
 type expansion struct {
 	name  string
 	items any // a list, or a *DagTask
@@ -119,7 +124,7 @@ func (d *Dag) Param(name string, value any) *Dag {
 
 // ParamWith declares a param with a JSON schema. The trigger form shows the schema's "description".
 func (d *Dag) ParamWith(name string, value any, schema map[string]any) *Dag {
-	plain, err := codec.Normalize(object{"default": value, "schema": schema})
+	plain, err := codec.NormalizeLiteral(object{"default": value, "schema": schema})
 	if err != nil {
 		d.addProblem("invalid param " + name + ": " + err.Error())
 		return d
@@ -127,8 +132,8 @@ func (d *Dag) ParamWith(name string, value any, schema map[string]any) *Dag {
 	param := plain.(object)
 	delete(param["schema"].(object), "description") // Airflow cannot load a param that has it twice
 	d.defaults[name] = param["default"]
-	d.params = append(d.params,
-		[]any{name, paramFragment(encodeDagValue(param["default"]), schema["description"], encodeDagValue(param["schema"]))})
+	text, fullSchema := describeField(param["default"], param["schema"].(object))
+	d.params = append(d.params, []any{name, paramFragment(encodeDagValue(text), schema["description"], encodeDagValue(fullSchema))})
 	return d
 }
 
@@ -210,7 +215,7 @@ func (d *DagTask) Arg(name string, value any) *DagTask {
 		d.bindings = append(d.bindings, object{"name": name, "kind": "xcom", "task_id": other.id})
 		return d
 	}
-	plain, err := codec.Normalize(value)
+	plain, err := codec.NormalizeLiteral(value)
 	if err != nil {
 		d.dag.addProblem("invalid argument " + name + ": " + err.Error())
 	}
@@ -224,7 +229,7 @@ func (d *DagTask) Expand(name string, items any) *DagTask {
 	if other, _ := items.(*DagTask); other != nil {
 		d.After(other)
 	} else {
-		plain, err := codec.Normalize(items)
+		plain, err := codec.NormalizeLiteral(items)
 		if err != nil {
 			d.dag.addProblem("invalid argument " + name + ": " + err.Error())
 		} else if _, valid := listMappedItems(plain); !valid {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"airflowhandoff/internal/codec"
 	"airflowhandoff/messages"
 )
 
@@ -15,7 +14,7 @@ type Question struct {
 	Options  []string // defaults to OK
 	Defaults []string // chosen on timeout; without them, a timeout fails the task
 	Timeout  time.Duration
-	Params   map[string]any // form fields and their initial values
+	Params   map[string]any // form fields by name: an initial value, or a [Field]
 
 	AssignedUsers []messages.HITLUser // nil means all users; an empty list fails the task
 
@@ -29,8 +28,8 @@ type Question struct {
 // Answer is the user's response, or the defaults if the request timed out.
 type Answer struct {
 	Options  []string
-	Params   map[string]any
-	By       string // the name of the user who answered
+	Params   map[string]any // the form's values; [Answer.Field] decodes one
+	By       string         // the name of the user who answered
 	TimedOut bool
 }
 
@@ -67,20 +66,15 @@ func (c *Context) askQuestion(question Question, isOnlyQuestion bool) (Answer, e
 	if c.questionError != nil {
 		return Answer{}, c.questionError
 	}
-	values, fields := object{}, object{}
-	for name, value := range question.Params {
-		plain, err := codec.Normalize(value)
-		if err != nil {
-			return Answer{}, fmt.Errorf("invalid form field %q: %w", name, err)
-		}
-		values[name] = plain
-		fields[name] = object{"value": plain, "description": nil, "schema": object{}}
+	form, err := buildForm(question.Params)
+	if err != nil {
+		return Answer{}, err
 	}
-	asked := describeCall(question, values, isOnlyQuestion)
+	asked := describeCall(question, form.shown, isOnlyQuestion)
 	if index := c.advance(asked); index < len(c.answers) {
 		change := c.findRefusedChange(index, asked)
 		if change == "" {
-			return parseAnswer(question, c.useAnswer(asked))
+			return parseAnswer(question, form, c.useAnswer(asked))
 		}
 		if err := c.discardAnswer(&question, &asked, change); err != nil {
 			return Answer{}, err
@@ -90,7 +84,7 @@ func (c *Context) askQuestion(question Question, isOnlyQuestion bool) (Answer, e
 		return Answer{}, Fail("AssignedUsers names no user. To let any user answer, leave it nil.")
 	}
 	detail := messages.CreateHITLDetailPayload{TIID: c.id, Subject: question.Subject, Body: question.Body,
-		Options: question.Options, Defaults: question.Defaults, Params: fields,
+		Options: question.Options, Defaults: question.Defaults, Params: form.fields,
 		AssignedUsers: append([]messages.HITLUser{}, question.AssignedUsers...)}
 	if _, err := Send(c, detail); err != nil {
 		return Answer{}, err
@@ -104,13 +98,16 @@ func (c *Context) askQuestion(question Question, isOnlyQuestion bool) (Answer, e
 	return Answer{}, c.suspension
 }
 
-func parseAnswer(question Question, event map[string]any) (Answer, error) {
+func parseAnswer(question Question, form form, event map[string]any) (Answer, error) {
 	if reason, failed := event["error"].(string); failed {
 		// A timeout is final, because a retry would ask the question again.
 		return Answer{}, Fail(fmt.Sprintf("the request %q was not answered: %s", question.Subject, reason))
 	}
-	answer := Answer{TimedOut: event["timedout"] == true}
-	answer.Params, _ = copyValue(event["params_input"]).(map[string]any)
+	values, err := form.readValues(event)
+	if err != nil {
+		return Answer{}, err
+	}
+	answer := Answer{Params: values, TimedOut: event["timedout"] == true}
 	user, _ := event["responded_by_user"].(map[string]any)
 	answer.By, _ = user["name"].(string)
 	answer.Options = listChosenOptions(event)

@@ -22,7 +22,7 @@ var (
 func (c *Context) Param(name string, into any) error {
 	value, err := c.readParam(name, into)
 	if err == nil {
-		err = convert(value, into, codec.Floats)
+		err = convert(value, into, codec.Param)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot read the param %q: %w", name, err)
@@ -39,7 +39,7 @@ func (c *Context) readParam(name string, into any) (any, error) {
 		}
 		// A null overrides the default only if the variable can hold it.
 		if confValue != nil || inConf && convert(nil, into, codec.Floats) == nil {
-			return confValue, nil
+			return codec.FromText(value, confValue)
 		}
 		return value, nil
 	}

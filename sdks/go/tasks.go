@@ -21,8 +21,9 @@ const SchemaVersion = messages.SchemaVersion
 // OldestSchemaVersion is the oldest supported schema, which Airflow 3.3 uses.
 const OldestSchemaVersion = messages.OldestSchemaVersion
 
-// nativeDagSchema is the oldest schema with native Dags. Airflow 3.4.0 would refuse a bundle that requires a later one.
-const nativeDagSchema = "2026-10-30"
+// declaredSchema is the oldest schema with task arguments and native Dags. Airflow's coordinator uses only the one that a
+// bundle declares, and Airflow 3.4.0 would refuse a later one.
+const declaredSchema = "2026-10-30"
 
 // Function implements a task. Create one with [Typed], or with [Returning] if the task has no arguments.
 // A result other than nil is stored as the task's XCom.
@@ -231,11 +232,9 @@ func callFunction(function Function, ctx *Context) (err error) {
 	parent := ctx.Context // the function may replace the field
 	result, err := function(ctx)
 	waitForPanics(maxPanicWait)
-	for _, entry := range ctx.tiContext.ArgBindings {
-		binding, _ := entry.(map[string]any)
-		if binding["kind"] == "literal" && binding["from_default"] != true && !ctx.bound && ctx.resumed == nil {
-			Logger(sdkLogger).Warn("The task function ignores an argument. Register it with Typed.",
-				"given", binding["name"])
+	for _, name := range ctx.listLiteralArguments() {
+		if !ctx.bound {
+			Logger(sdkLogger).Warn("The task function ignores an argument. Register it with Typed.", "given", name)
 		}
 	}
 	if parent.Err() != nil {
@@ -254,16 +253,14 @@ func callFunction(function Function, ctx *Context) (err error) {
 func (t *Tasks) renderManifest() string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "airflow_bundle_metadata_version: \"1.0\"\nsdk:\n  language: go\n  version: %q\n", Version)
-	schema := OldestSchemaVersion
 	entrypoint := ""
 	if len(t.dags) > 0 {
-		schema = nativeDagSchema
 		entrypoint = "entrypoint_path: main.go\n"
 	}
 	if slices.ContainsFunc(t.dags, func(dag *Dag) bool { return len(dag.approvals) > 0 }) {
 		entrypoint += "approvals: true\n"
 	}
-	fmt.Fprintf(&text, "  supervisor_schema_version: %q\n  newest_schema_version: %q\n%sdags:\n", schema, SchemaVersion,
+	fmt.Fprintf(&text, "  supervisor_schema_version: %q\n  newest_schema_version: %q\n%sdags:\n", declaredSchema, SchemaVersion,
 		entrypoint)
 	var dagIDs []string
 	taskIDs := map[string][]string{}

@@ -42,11 +42,22 @@ func NewTestContext(inputs TestInputs) *Context {
 	}
 	ctx := newContext(cmp.Or(inputs.Context, context.Background()), &client{exchange: store.exchange},
 		object{"ti": object{"dag_id": "test", "task_id": "test", "run_id": "test", "try_number": int64(1)}})
-	ctx.dag = &Dag{defaults: inputs.Params}
-	for name, value := range inputs.Arguments {
+	ctx.dag = &Dag{defaults: normalizeInputs(inputs.Params)}
+	for name, value := range normalizeInputs(inputs.Arguments) {
 		ctx.tiContext.ArgBindings = append(ctx.tiContext.ArgBindings, object{"name": name, "kind": "literal", "value": value})
 	}
 	return ctx
+}
+
+// normalizeInputs converts values as a Dag does. One that is invalid fails the function that reads it.
+func normalizeInputs(values object) object {
+	normalized := merge(values, nil)
+	for name, value := range values {
+		if plain, err := codec.NormalizeLiteral(value); err == nil {
+			normalized[name] = plain
+		}
+	}
+	return normalized
 }
 
 type memoryKey struct {

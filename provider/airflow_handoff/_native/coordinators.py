@@ -82,8 +82,7 @@ class _DagParser(base.SubprocessCoordinator):
 
     def _may_define_dags(self, path: Path, root: Path) -> bool:
         """Return False for programs that only implement stubs, whose SDK may not support parse requests."""
-        metadata = self._read_dag_file(path).metadata
-        return metadata.defines_dags or (metadata.schema_version or "") >= NATIVE_DAG_SCHEMA
+        return self._read_dag_file(path).metadata.may_define_dags
 
     def _build_parsing_environment(self, launch: Launch) -> dict[str, str]:
         queue = native.find_coordinator_queue(self)

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 from airflow_handoff._platforms import get_host_platform, read_program_platform
-from airflow_handoff.bundles import go, interpreters, rust, sdk_copies, toolchains
+from airflow_handoff.bundles import NATIVE_DAG_SCHEMA, go, interpreters, rust, sdk_copies, toolchains
 from airflow_handoff.bundles.metadata import (
     BundleMetadata,
     InvalidBundle,
@@ -47,6 +47,7 @@ def build_bundle(
     *,
     include: Sequence[str] = (),
     exclude: Sequence[str] = (),
+    schema: str = NATIVE_DAG_SCHEMA,
 ) -> VerifiedBundle:
     """
     Build a project and replace its bundle atomically.
@@ -57,6 +58,7 @@ def build_bundle(
     :param program_name: Selects one of the programs of a Go or Rust project.
     :param include: Patterns for additional files of a Python project.
     :param exclude: Patterns for the files to leave out of it.
+    :param schema: The supervisor schema to declare, which is the only one that Airflow's coordinator uses.
     :raises BundleError: If a step fails. An earlier bundle is then unchanged.
     """
     language, project_file = _identify_language(project)
@@ -68,7 +70,8 @@ def build_bundle(
             options = [f"--include={pattern}" for pattern in include]
             options += [f"--exclude={pattern}" for pattern in exclude]
             packed = toolchains.pack_python(project, python, Path(scratch), options)
-            bundle = _write_bundle(project, packed, read_any(packed).metadata, project_file, output)
+            metadata = _declare_schema(project, read_any(packed).metadata, schema)
+            bundle = _write_bundle(project, packed, metadata, project_file, output)
             interpreters.remember_interpreter(bundle.path, python)
             return bundle
         if include or exclude:
@@ -76,6 +79,7 @@ def build_bundle(
         with _explain_sdk_conflict(language, project):
             program = _FINDERS[language](project, program_name, platform)
             executable, metadata = _compile_program(program, platform, Path(scratch), report_progress)
+        metadata = _declare_schema(project, metadata, schema)
         bundle = _write_bundle(program.project, executable, metadata, program.source, output)
     if metadata.sdk.language == language and (
         advice := sdk_copies.describe_outdated_copy(language, metadata.sdk.version or "", program)
@@ -92,6 +96,16 @@ def _explain_sdk_conflict(language: str, project: Path) -> Iterator[None]:
         if "exited with code" in error.reason and (advice := sdk_copies.describe_conflict(language, project)):
             raise rejected(project, f"{error.reason}. {advice}") from error
         raise
+
+
+def _declare_schema(project: Path, metadata: BundleMetadata, schema: str) -> BundleMetadata:
+    """Return the manifest with a schema, if its SDK supports several and that is one of them."""
+    if metadata.defines_dags and schema < NATIVE_DAG_SCHEMA:
+        raise rejected(project, f"a native Dag requires Airflow 3.4, so it cannot declare schema {schema}")
+    if (metadata.sdk.newest_schema_version or "") < schema:
+        return metadata
+    sdk = metadata.sdk.model_copy(update={"supervisor_schema_version": schema})
+    return metadata.model_copy(update={"sdk": sdk})
 
 
 def _write_bundle(

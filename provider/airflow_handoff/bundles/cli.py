@@ -9,7 +9,9 @@ from pathlib import Path
 
 import click
 
+from airflow_handoff.bundles import NATIVE_DAG_SCHEMA
 from airflow_handoff.output import json_option
+from airflow_handoff.wire.limits import OLDEST_SCHEMA_VERSION
 
 # Commands import their dependencies lazily to keep the CLI fast.
 
@@ -49,6 +51,13 @@ def bundle() -> None:
     metavar="PATH",
     help="The bundle file to write, or its directory. A new directory must end with /.",
 )
+@click.option(
+    "--schema",
+    type=click.Choice([OLDEST_SCHEMA_VERSION, NATIVE_DAG_SCHEMA]),
+    default=NATIVE_DAG_SCHEMA,
+    show_default=True,
+    help="The supervisor schema to declare. Airflow 3.3's own coordinator needs the older one.",
+)
 @json_option
 def build(
     *,
@@ -58,6 +67,7 @@ def build(
     include: tuple[str, ...],
     exclude: tuple[str, ...],
     output: str | None,
+    schema: str,
     as_json: bool,
 ) -> None:
     """Build the project in DIRECTORY with go or cargo, run it to read its manifest, and pack it.
@@ -92,6 +102,7 @@ def build(
         program,
         include=include,
         exclude=exclude,
+        schema=schema,
     )
     if built.metadata.defines_dags:
         _warn_about_extension(built.path)

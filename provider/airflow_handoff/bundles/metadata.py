@@ -147,6 +147,16 @@ class BundleMetadata(_Model):
         return self.entrypoint_path is not None
 
     @property
+    def may_define_dags(self) -> bool:
+        """Whether it could report any when it runs. Only Handoff's SDKs always say so in the manifest."""
+        is_own_sdk = self.sdk.newest_schema_version is not None and self.sdk.language in (
+            "go",
+            "python",
+            "rust",
+        )
+        return self.defines_dags or (not is_own_sdk and (self.schema_version or "") >= NATIVE_DAG_SCHEMA)
+
+    @property
     def schema_version(self) -> str | None:
         """The supervisor schema that the bundle supports, if declared."""
         return self.sdk.supervisor_schema_version
@@ -186,9 +196,7 @@ def parse_metadata(data: Any, *, needs_dags: bool = True) -> BundleMetadata:
             location = ".".join(map(str, detail["loc"]))
             problems.append(f"{location}: {detail['msg']}")
         raise InvalidBundle(f"the manifest is not valid: {'; '.join(problems)}") from error
-    # Newer programs can define all their Dags at run time.
-    supports_native_dags = (metadata.schema_version or "") >= NATIVE_DAG_SCHEMA
-    if needs_dags and not metadata.dags and not supports_native_dags:
+    if needs_dags and not metadata.dags and not metadata.may_define_dags:
         raise InvalidBundle("the manifest declares no Dags")
     if needs_dags and not metadata.schema_version:
         raise InvalidBundle("the manifest has no sdk.supervisor_schema_version")

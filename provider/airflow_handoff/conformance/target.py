@@ -17,6 +17,7 @@ TASKS: Mapping[str, str] = {
     "defer": "Defers to the trigger `example.Trigger` with the arguments {moment: 1}, a timeout of 5 seconds and the resume arguments {kept: [1, 2]}. When it resumes, it returns [kept, event].",
     "reschedule": "Reschedules itself by 60 seconds the first time. After that, it returns [try number, reschedule count].",
     "ask": "Requests human input with the subject `Publish?`, the options `yes` and `no`, the body `The report is ready.` and a field `reason` with the value `none`. Returns the chosen option.",
+    "ask_typed": "Requests human input with the subject `Pay?` and the fields `decimal` (the decimal 1.50), `date` (the date 2027-01-15) and `timedelta` (90 seconds). Returns the answer's fields, with Python's types in Airflow's serialized form.",
     "identity": "Returns [dag id, task id, run id, try number, map index].",
     "previous_instance": "Requests the instance of this task in the previous Dag run, and returns nothing.",
     "xcom_roundtrip": "Reads the XCom of the task `upstream`, writes it under the key `copy`, and returns it. If there is none, it returns nothing.",

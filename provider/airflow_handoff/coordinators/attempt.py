@@ -4,14 +4,11 @@ from __future__ import annotations
 
 import contextlib
 import logging
-import re
-from collections.abc import Mapping
 from functools import cached_property
 from typing import Any
 
 from airflow_handoff._airflow.supervisor.limits import (
-    MAPPED_ARGUMENTS,
-    TEMPLATED_ARGUMENTS,
+    LimitUnknown,
     TaskOptions,
     fetch_task_options,
     list_ignored_settings,
@@ -19,6 +16,7 @@ from airflow_handoff._airflow.supervisor.limits import (
 from airflow_handoff._airflow.supervisor.native import is_native_dag_file
 from airflow_handoff._airflow.supervisor.task import TaskSupervisor
 from airflow_handoff._airflow.supervisor.workload import Workload
+from airflow_handoff.coordinators import stubs
 from airflow_handoff.coordinators.launch import RunSettings
 from airflow_handoff.coordinators.running_task import RequestFailed, RunningTask
 from airflow_handoff.wire.requests import RetryTask, SucceedTask, Terminal
@@ -26,36 +24,15 @@ from airflow_handoff.wire.requests import RetryTask, SucceedTask, Terminal
 # Custom coordinators import the last two from here.
 __all__ = ["Attempt", "RequestFailed", "RunningTask"]
 
-_MAPPED_STUB_MESSAGE = (
-    "Airflow does not pass the arguments of expand() or partial() to a @task.stub. Use @task.runtime "
-    "instead. If the program selects its input by map index, set takes_arguments to false on its coordinator."
-)
-_TEMPLATED_STUB_MESSAGE = (
-    "Airflow does not render the templates in the arguments of a @task.stub ({}). To render them, use "
-    "@task.runtime. If the braces are meant for the program, return the string from an upstream task."
-)
-_IGNORED_OPTIONS_MESSAGE = (
-    "Airflow applies these options to Python tasks only: {}. "
-    "Use `@task.runtime` to run the same program from a Python task."
-)
-#: The start of a Jinja expression. It does not match a Go template such as ``{{ .Name }}``.
-_JINJA_PATTERN = re.compile(r"\{\{-?\s*[A-Za-z_]")
-
 
 class Attempt:
-    """
-    The steps before and after the code of a task. Call :meth:`start`, and then :meth:`finish`.
+    """The steps before and after the code of a task. Call :meth:`start`, and then :meth:`finish`."""
 
-    :param binds_arguments: Whether the code could depend on arguments, so that it must not run without them.
-    """
-
-    def __init__(
-        self, workload: Workload, supervisor: TaskSupervisor, settings: RunSettings, *, binds_arguments: bool
-    ) -> None:
+    def __init__(self, workload: Workload, supervisor: TaskSupervisor, settings: RunSettings) -> None:
         self.supervisor = supervisor
         self._workload = workload
         self._settings = settings
-        self._binds_arguments = binds_arguments
+        self._ignored_options: list[str] = []
         #: The startup details, once the task has started.
         self.details: dict[str, Any] = {}
 
@@ -80,8 +57,9 @@ class Attempt:
                 "the wrong values for its arguments. Build it with a newer SDK."
             )
         if is_native_dag_file(self._workload.dag_rel_path):
+            self._ignored_options = list_ignored_settings()
             return None
-        return self._find_option_error() or self._find_argument_error()
+        return self._apply_options()
 
     def fetch_timeout(self) -> float | None:
         """Return the Dag's ``execution_timeout`` in seconds, or log why it is not available."""
@@ -111,57 +89,34 @@ class Attempt:
         """The task's options from the API server. An error is raised, and the next access tries again."""
         return fetch_task_options(self._workload.client, self._workload.ti)
 
-    def _list_ignored_options(self) -> list[str]:
-        """Return the ignored options, except those about arguments, which have their own check."""
-        return [name for name in self._options.ignored if name not in (MAPPED_ARGUMENTS, TEMPLATED_ARGUMENTS)]
-
-    def _find_option_error(self) -> str | None:
-        if not self._settings.strict_options:
-            return None
+    def _apply_options(self) -> str | None:
+        """Apply the options of a stub, and return the error message if that is not possible."""
         try:
-            names = self._list_ignored_options()
-        except Exception as error:
-            return (
-                f"The coordinator has strict_options set, but cannot read the options of this task: {error}"
-            )
-        names = [name for name in names if name != "outlets"]  # The task can emit their events itself.
-        names += list_ignored_settings()
-        return _IGNORED_OPTIONS_MESSAGE.format(", ".join(names)) if names else None
-
-    def _find_argument_error(self) -> str | None:
-        if self._settings.ignores_arguments:
-            return None
-        if templated_names := _list_templated_arguments(self.details):
-            message = _TEMPLATED_STUB_MESSAGE.format(", ".join(templated_names))
+            options = self._options
+        except LimitUnknown as error:
             if self._settings.strict_options:
-                return message
-            self._log_warning(message)  # The program may fill in the template itself.
-        if self._has_mapped_arguments():
-            if self._binds_arguments:
-                return _MAPPED_STUB_MESSAGE
-            self._log_warning(_MAPPED_STUB_MESSAGE)
-        return None
-
-    def _has_mapped_arguments(self) -> bool:
-        if self._workload.ti.map_index in (None, -1):
-            return False
-        try:
-            return MAPPED_ARGUMENTS in self._options.ignored
-        except Exception as error:  # It could also be a stub without arguments in a mapped task group.
-            self._log_warning(f"Cannot check the arguments of this task ({error}). {_MAPPED_STUB_MESSAGE}")
-            return False
+                return f"The coordinator has strict_options set, but cannot read the task's options: {error}"
+            options = TaskOptions(timeout_seconds=None, ignored=[])
+            if self._workload.ti.map_index not in (None, -1) and not self._settings.ignores_arguments:
+                # It could also be a stub without arguments in a mapped task group.
+                self._log_warning(
+                    f"Cannot check the arguments of this task ({error}). {stubs.MAPPED_ARGUMENTS_ERROR}"
+                )
+        except Exception as error:
+            return f"Cannot read the options of this task, which may keep it from running: {error}"
+        self.supervisor.stores_result = options.do_xcom_push
+        self._ignored_options = stubs.list_harmless_options(options)
+        option_error = stubs.find_option_error(options, is_strict=self._settings.strict_options)
+        if option_error or self._settings.ignores_arguments:
+            return option_error
+        return stubs.find_argument_error(options, self.details, self.supervisor.lost_arguments)
 
     def _warn_about_ignored_options(self, report: Terminal | None) -> None:
-        if self.supervisor.is_terminated:
-            return
-        names = []
-        with contextlib.suppress(Exception):
-            names = self._list_ignored_options()
+        names = self._ignored_options
         if getattr(report, "task_outlets", None):  # The task emitted the asset events itself.
             names = [name for name in names if name != "outlets"]
-        names += list_ignored_settings()
-        if names:
-            self._log_warning(_IGNORED_OPTIONS_MESSAGE.format(", ".join(names)))
+        if names and not self.supervisor.is_terminated:
+            self._log_warning(stubs.describe_ignored_options(names))
 
     def _report_expansion_problem(self) -> None:
         """Log why mapped tasks will fail without a log of their own."""
@@ -175,14 +130,3 @@ class Attempt:
 
     def _log_warning(self, text: str) -> None:
         self.supervisor.log_message(logging.WARNING, text, {})
-
-
-def _list_templated_arguments(details: Mapping[str, Any]) -> list[str]:
-    ti_context = details.get("ti_context") or {}
-    names = []
-    for binding in ti_context.get("arg_bindings") or ():
-        if binding.get("from_default"):  # Airflow never renders defaults.
-            continue
-        if _JINJA_PATTERN.search(str(binding.get("value"))):
-            names.append(binding["name"])
-    return names

@@ -35,8 +35,7 @@ def run_method(
         use_xcom_backend=settings.use_xcom_backend,
         keep_alive=lambda: supervisor.keep_task_alive() and not deadline.has_passed,
     )
-    # A method can select its input by map index, so missing arguments are an error only on request.
-    attempt = Attempt(workload, supervisor, settings, binds_arguments=settings.strict_options)
+    attempt = Attempt(workload, supervisor, settings)
     report = None
     try:
         failure = attempt.start()

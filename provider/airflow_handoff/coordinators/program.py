@@ -37,16 +37,14 @@ def run_program(
     try:
         run = Run()
     except LaunchError as error:  # The worker cannot start a process. Report this in the task log.
-        attempt = Attempt(
-            workload, TaskSupervisor(workload, pid=os.getpid()), settings, binds_arguments=False
-        )
+        attempt = Attempt(workload, TaskSupervisor(workload, pid=os.getpid()), settings)
         attempt.start()
         exit_code = 1
         result = RunResult(report=None, body=None, failure=str(error))
     else:
         with run, stop_on_worker_signal(run.request_stop):
             prepared = prepare_safely(prepare)
-            run.launch(settings, prepared, telemetry.record_launch)
+            run.configure(settings, prepared)
             supervisor = TaskSupervisor(
                 workload,
                 pid=run.host.pid,
@@ -56,7 +54,7 @@ def run_program(
                 use_xcom_backend=settings.use_xcom_backend,
                 keep_alive=run.keep_alive,
             )
-            attempt = Attempt(workload, supervisor, settings, binds_arguments=supervisor.supports_arguments)
+            attempt = Attempt(workload, supervisor, settings)
             try:
                 program_result = _serve_program(run, attempt, telemetry)
             finally:
@@ -76,6 +74,7 @@ def _serve_program(run: Run, attempt: Attempt, telemetry: RunTelemetry) -> RunRe
         if failure is not None:
             run.stop(failure)
             run.stop_and_wait()
+        run.start_program(telemetry.record_launch)  # Not earlier, because it may have to run as another user.
         return attempt.details
 
     def send_heartbeat() -> None:

@@ -151,21 +151,31 @@ class Run:
 
         :param get_extra_env: Called at launch to get additional environment variables.
         """
+        self.configure(settings, prepared)
+        self.start_program(get_extra_env)
+
+    def configure(self, settings: RunSettings, prepared: PreparedLaunch) -> None:
+        """Do the part of :meth:`launch` that runs no code of the program."""
         self._prepared = prepared
-        launch = prepared.launch
-        if launch is None:
+        if prepared.launch is None:
             self.stop(prepared.failure, grace=0)
             return
         self._settings = settings
-        self._timeout_seconds = launch.execution_timeout or settings.execution_timeout
+        self._timeout_seconds = prepared.launch.execution_timeout or settings.execution_timeout
+
+    def start_program(self, get_extra_env: Callable[[], Mapping[str, str]]) -> None:
+        """Do the rest of :meth:`launch`, unless the run has been stopped."""
+        launch = self._prepared.launch
+        if launch is None or self.host.phase is not Phase.PREPARED:
+            return
         directory = None if launch.directory is None else str(launch.directory)
         command = [str(part) for part in launch.command]  # The command may contain Path objects.
         self.host.launch(
             command,
-            {**prepared.environment, **get_extra_env()},
+            {**self._prepared.environment, **get_extra_env()},
             directory,
-            startup_timeout=settings.startup_timeout,
-            slow_fix=settings.slow_fix,
+            startup_timeout=self._settings.startup_timeout,
+            slow_fix=self._settings.slow_fix,
         )
 
     def serve(
@@ -238,7 +248,7 @@ class Run:
         if seconds_left > 0:
             return seconds_left
         del self._timers[callback]
-        if self.host.phase in (Phase.BOOTING, Phase.RUNNING):
+        if self.host.phase in (Phase.PREPARED, Phase.BOOTING, Phase.RUNNING):
             callback()
         return 0
 

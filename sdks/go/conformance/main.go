@@ -292,6 +292,12 @@ func main() {
 			Body: "The report is ready.", Params: map[string]any{"reason": "none"}})
 		return answer.Choice(), err
 	})
+	run("ask_typed", func(ctx *handoff.Context) (any, error) {
+		due := handoff.Date{Time: time.Date(2027, 1, 15, 0, 0, 0, 0, time.UTC)}
+		form := map[string]any{"decimal": handoff.Decimal("1.50"), "date": due, "timedelta": 90 * time.Second}
+		answer, err := ctx.AskHuman(handoff.Question{Subject: "Pay?", Params: form})
+		return answer.Params, err
+	})
 	run("identity", func(ctx *handoff.Context) (any, error) {
 		return []any{ctx.DagID, ctx.TaskID, ctx.RunID, ctx.TryNumber, ctx.MapIndex}, nil
 	})

@@ -7,6 +7,8 @@ import os
 import sys
 import threading
 import time
+from datetime import date, timedelta
+from decimal import Decimal
 
 from airflow_handoff_sdk import (
     Asset,
@@ -110,6 +112,13 @@ def reschedule_once(ctx):
 def ask():
     """Request human input."""
     return ask_human("Publish?", ["yes", "no"], body="The report is ready.", params={"reason": "none"}).choice
+
+
+@task(DAG)
+def ask_typed():
+    """Return the values of a form with Python's types."""
+    form = {"decimal": Decimal("1.50"), "date": date(2027, 1, 15), "timedelta": timedelta(seconds=90)}
+    return ask_human("Pay?", params=form).params_input
 
 
 @task(DAG)

@@ -147,14 +147,14 @@ class ProjectTest(unittest.TestCase):
     def test_hidden_files_are_named_and_links_stay_within_what_is_packed(self):
         """A link does not lead into a folder that is left out."""
         subprocess.run(["git", "init", "-q", self.project], check=True, env=self.env)
-        for name in (".aws/credentials", "data/rates.csv", ".git/objects/a"):
+        for name in (".aws/config", "data/rates.csv", ".git/objects/a"):
             self.write(name, "")
         (self.project / "shop" / "data").symlink_to("../data")
         (self.project / "objects").symlink_to(".git/objects")
         bundle, messages = self.pack("shop")
         names = zipfile.ZipFile(io.BytesIO(bundle.read_bytes())).namelist()
         self.assertEqual(("shop/data/rates.csv" in names, "objects/a" in names), (True, False))
-        self.assertIn("hidden files: .aws/credentials\n", messages)
+        self.assertIn("hidden files: .aws/config\n", messages)
 
     def test_project_without_own_imports_is_one_file(self):
         """A data file that it names gets a warning."""
@@ -191,28 +191,20 @@ class ProjectTest(unittest.TestCase):
         (self.project / "linked").symlink_to("config")
         self.assertFalse(self.list_packed()[0] & {"settings", "linked/prod.env", "shop/id_rsa"})
 
-    def test_credentials_are_left_out_if_git_fails_in_a_repository(self):
-        """Git refuses a checkout that another user owns, or is not installed."""
+    def test_credentials_are_left_out_with_or_without_git(self):
+        """The key of a service account can have any name."""
         subprocess.run(["git", "init", "-q", self.root], check=True, env=self.env)
-        self.write("prod.env", "")
-        working_files = self.list_packed()[0]
-        self.assertIn("prod.env", working_files)
-        self.write("../.gitignore", "prod.env")
-        for failure in ({"GIT_TEST_ASSUME_DIFFERENT_OWNER": "1"}, {"PATH": str(self.root)}):
-            self.env.update(failure)
+        other_files = self.list_packed()[0]
+        key_header = "-----BEGIN " + "PRIVATE KEY-----"
+        self.write("service-account.json", "{}")
+        self.write("shop-4f2a.json", f'{{"private_key": "{key_header}"}}')
+        for path in (self.env["PATH"], str(self.root)):
+            self.env["PATH"] = path
             files, messages = self.list_packed()
-            self.assertEqual(files, working_files - {"prod.env"})
-            self.assertIn("--include prod.env", messages)
-        self.assertEqual(self.list_packed("--include=prod.env")[0], working_files)
-
-    def test_credentials_only_get_a_warning_without_git(self):
-        """Nothing says that the project can do without them."""
-        self.write("id_rsa", "")
-        self.write(".gitignore", "id_rsa")
-        self.env["PATH"] = str(self.root)
-        files, messages = self.list_packed()
-        self.assertIn("id_rsa", files)
-        self.assertIn("--exclude id_rsa", messages)
+            self.assertEqual(files, other_files)
+            self.assertIn("--include service-account.json", messages)
+            self.assertIn("--include shop-4f2a.json", messages)
+        self.assertEqual(self.list_packed("--include=shop-4f2a.json")[0], other_files | {"shop-4f2a.json"})
 
     def test_exclude_wins_over_all_but_an_exact_path(self):
         """A pattern without effect is reported, and the entry file is required."""

@@ -539,7 +539,7 @@ class Command(unittest.TestCase):
                 "airflow_handoff_sdk.pack", str(HERE / "programs" / "tasks.py"), "-o", str(bundle)
             )
             self.assertEqual((done.returncode, done.stderr), (0, ""))
-            self.assertIn(b'supervisor_schema_version: "2026-06-16"', bundle.read_bytes())
+            self.assertIn(b'supervisor_schema_version: "2026-10-30"', bundle.read_bytes())
             env = {"AIRFLOW_HANDOFF_PYTHON": sys.executable}
             run = run_program(startup("numbers"), command=[str(bundle)], env=env)
             self.assertEqual(run.of("SetXCom")[0]["value"], [1, 2, 3])

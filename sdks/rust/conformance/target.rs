@@ -82,6 +82,19 @@ fn ask(ctx: &Context) -> TaskResult<String> {
     Ok(ctx.ask_human(question.field("reason", &"none"))?.choice().to_owned())
 }
 
+fn ask_typed(ctx: &Context) -> TaskResult<serde_json::Value> {
+    let question = Question::new("Pay?")
+        .field("decimal", &python::Decimal("1.50".into()))
+        .field("date", &python::Date("2027-01-15".parse()?))
+        .field("timedelta", &Duration::from_secs(90));
+    let answer = ctx.ask_human(question)?;
+    Ok(serde_json::json!({
+        "decimal": answer.field::<python::Decimal>("decimal")?,
+        "date": answer.field::<python::Date>("date")?,
+        "timedelta": answer.field::<python::TimeDelta>("timedelta")?,
+    }))
+}
+
 fn identity(ctx: &Context) -> TaskResult<(String, String, String, i64, i64)> {
     let (dag, task, run) = (ctx.dag_id().into(), ctx.task_id().into(), ctx.run_id().into());
     Ok((dag, task, run, ctx.try_number(), ctx.map_index()))
@@ -373,6 +386,7 @@ fn main() -> ExitCode {
         .resume(DAG, "defer", "woken", woken)
         .task(DAG, "reschedule", reschedule)
         .task(DAG, "ask", ask)
+        .task(DAG, "ask_typed", ask_typed)
         .task(DAG, "identity", identity)
         .task(DAG, "xcom_roundtrip", xcom_roundtrip)
         .task(DAG, "xcom_key", xcom_key)

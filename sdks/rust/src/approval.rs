@@ -73,7 +73,14 @@ impl ApprovalPolicy {
 
     /// Adds a form field, as a JSON schema with an optional `default` and `description`.
     pub fn param(mut self, name: &str, schema: Json) -> Self {
-        self.0["params"][name] = schema;
+        self.0["params"][name] = match schema.get("default") {
+            Some(default) => {
+                let (text, mut schema) = crate::form::describe_json_field(default, &schema);
+                schema["default"] = text;
+                schema
+            }
+            None => schema,
+        };
         self
     }
 

@@ -192,7 +192,8 @@ impl Context {
     fn param_value(&self, name: &str) -> Result<Value, Error> {
         let conf_value = self.dag_run().conf.as_ref().and_then(|conf| conf.get(name)).cloned();
         if let Some(dag) = &self.dag {
-            return conf_value.map_or_else(|| Value::from_json(&dag.params.get(name)), Ok);
+            let default = Value::from_json(&dag.params.get(name))?;
+            return Ok(conf_value.map(|value| crate::form::restore_type(&default, value)).unwrap_or(default));
         }
         match self.xcom(self.task_id()).key(PARAMS_KEY).map_index(-1).get::<Value>()? {
             Some(served) => {

@@ -607,10 +607,10 @@ fn serialize_dag(id: &str, plan: &Plan) -> Json {
 }
 
 fn serialize_param((name, default, schema): &(String, Json, Json)) -> Json {
-    let mut schema = schema.clone();
+    let (default, mut schema) = crate::form::describe_json_field(default, schema);
     // Airflow cannot load a param that has its description twice.
     let description = schema.as_object_mut().and_then(|fields| fields.remove("description"));
-    json!([name, fragments::param(encode_dag_value(default), description, encode_dag_value(&schema))])
+    json!([name, fragments::param(encode_dag_value(&default), description, encode_dag_value(&schema))])
 }
 
 fn serialize_task(plan: &Plan, index: usize) -> Json {

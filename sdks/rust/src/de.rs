@@ -7,7 +7,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, DeserializeOwned, DeserializeSeed, Deserializer, IntoDeserializer, Visitor};
 use serde::forward_to_deserialize_any;
 
-use crate::envelope::{Envelope, Target, DIGITS};
+use crate::envelope::{split_duration, Envelope, Target, DIGITS};
 use crate::error::Error;
 use crate::msgpack::{deeper, extension, utf8, Failure, Reader, Result, Token};
 use crate::value::{Value, UNTYPED};
@@ -67,6 +67,10 @@ impl<'a> Decoder<'a> {
     fn read<'de, V: Visitor<'de>>(&mut self, target: Target, visitor: V) -> Result<V::Value> {
         let start = self.reader;
         match self.reader.token()? {
+            Token::Str(bytes) if target == Target::Duration => {
+                let parts = read_duration(utf8(bytes)?)?.to_bytes();
+                Decoder::new(&parts, self.mode).read(Target::Any, visitor)
+            }
             Token::Str(bytes) => visitor.visit_str(utf8(bytes)?),
             Token::Nil => visitor.visit_unit(),
             Token::Bool(flag) => visitor.visit_bool(flag),
@@ -139,6 +143,12 @@ impl<'a> Decoder<'a> {
         }
         result
     }
+}
+
+/// Returns the seconds and nanoseconds of an ISO 8601 duration.
+fn read_duration(text: &str) -> Result<Value> {
+    let parts = crate::time::parse_duration(text).and_then(|seconds| split_duration(&Value::Float(seconds)));
+    parts.ok_or_else(|| Failure::new("expected a duration such as PT90S that is not negative"))
 }
 
 fn exact_float(number: i128) -> Result<f64> {

@@ -67,10 +67,7 @@ impl<'a> Envelope<'a> {
             ("datetime.datetime" | "pendulum.datetime.DateTime", _) => {
                 |data| revive::timestamp(data.get("timestamp")?)
             }
-            ("datetime.timedelta", Target::Duration) => |data| match revive::timestamp(data)? {
-                Value::Moment { seconds: seconds @ 0.., nanos } => Some(vec![seconds, nanos.into()].into()),
-                _ => None,
-            },
+            ("datetime.timedelta", Target::Duration) => split_duration,
             ("decimal.Decimal", Target::String) => |data| Some(digits(data).into()),
             ("decimal.Decimal", Target::Integer | Target::Float32 | Target::Float) => |data| {
                 let text = digits(data);
@@ -83,6 +80,14 @@ impl<'a> Envelope<'a> {
         let data = { self.data }.value(0)?;
         let invalid = || Failure::new(format_args!("this type cannot hold the {} {data}", self.class));
         convert(&data).map(Some).ok_or_else(invalid)
+    }
+}
+
+/// Returns the seconds and nanoseconds of a `Duration`, which cannot be negative.
+pub(crate) fn split_duration(seconds: &Value) -> Option<Value> {
+    match revive::timestamp(seconds)? {
+        Value::Moment { seconds: seconds @ 0.., nanos } => Some(vec![seconds, nanos.into()].into()),
+        _ => None,
     }
 }
 

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use crate::context::Context;
 use crate::error::Error;
+use crate::form;
 use crate::messages::{AwaitInputTask, CreateHITLDetailPayload, HITLUser};
 use crate::outcome::{HumanTimeout, Park, Parked, TaskError, TaskResult};
 use crate::replay::{Call, Comparison, ASK_METHOD};
@@ -18,6 +19,8 @@ pub struct Question {
     detail: CreateHITLDetailPayload,
     timeout: Option<Duration>,
     comparison: Comparison,
+    /// The initial values of the form, with their Python types.
+    initial_values: BTreeMap<String, Value>,
     problem: Option<Error>,
 }
 
@@ -68,8 +71,11 @@ impl Question {
     pub fn form(mut self, name: impl Into<String>, field: Field) -> Question {
         match field.built {
             Ok([value, description, schema]) => {
+                let name = name.into();
+                self.initial_values.insert(name.clone(), value.clone());
+                let (value, schema) = form::describe_field(value, schema);
                 let field = [("value", value), ("description", description), ("schema", schema)];
-                self.detail.params.get_or_insert_with(BTreeMap::new).insert(name.into(), field.into());
+                self.detail.params.get_or_insert_with(BTreeMap::new).insert(name, field.into());
             }
             Err(error) => self.problem = Some(error),
         }
@@ -244,7 +250,14 @@ impl Context {
                 let timeout = HumanTimeout { subject: question.detail.subject, reason: error.to_owned() };
                 return Err(timeout.into());
             }
-            let answer = Answer::from_event(&event)?;
+            let mut answer = Answer::from_event(&event)?;
+            if let Value::Map(entries) = &mut answer.params_input {
+                for (name, value) in entries {
+                    if let Some(initial) = name.as_str().and_then(|name| question.initial_values.get(name)) {
+                        *value = form::restore_type(initial, std::mem::take(value));
+                    }
+                }
+            }
             let (subject, user) =
                 (question.detail.subject, answer.responded_by.as_ref().map(|(_, name)| name));
             tracing::info!(subject, options = ?answer.chosen_options, user, "Received an answer.");

@@ -32,6 +32,7 @@ mod de;
 mod envelope;
 mod error;
 mod execute;
+mod form;
 mod frame;
 mod handler;
 mod human;

@@ -103,7 +103,13 @@ impl Serialize for TimeDelta {
 
 impl<'de> Deserialize<'de> for TimeDelta {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let micros = (f64::deserialize(deserializer)? * 1e6).round();
+        let value = deserializer.deserialize_any(crate::value::AnyValue)?;
+        let seconds = match value.as_str() {
+            Some(text) => crate::time::parse_duration(text),
+            None => value.get("__data__").unwrap_or(&value).clone().into_type().ok(),
+        };
+        let invalid = || de::Error::custom("expected a duration in seconds, or one such as PT90S");
+        let micros = (seconds.ok_or_else(invalid)? * 1e6).round();
         if micros.abs() < i64::MAX as f64 {
             return Ok(TimeDelta(chrono::TimeDelta::microseconds(micros as i64)));
         }

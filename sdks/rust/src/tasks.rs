@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use crate::context::Context;
 use crate::handler::{Body, Handler};
-use crate::messages::{OLDEST_SCHEMA_VERSION, SCHEMA_VERSION};
+use crate::messages::SCHEMA_VERSION;
 use crate::outcome::{Decision, TaskError};
 use crate::plan::Definition;
 use crate::value::Value;
 
-/// The oldest schema with native Dags. Airflow 3.4.0 would refuse a bundle that requires a later one.
-const NATIVE_DAG_SCHEMA: &str = "2026-10-30";
+/// The oldest schema with task arguments and native Dags. Airflow's coordinator uses only the one that a
+/// bundle declares, and Airflow 3.4.0 would refuse a later one.
+const DECLARED_SCHEMA: &str = "2026-10-30";
 
 pub(crate) type Policy = Box<dyn Fn(&TaskError, &Context) -> Decision + Send + Sync>;
 
@@ -124,10 +125,9 @@ impl Tasks {
             }
         }
         let has_native_dags = !self.dags.is_empty();
-        let oldest_schema = if has_native_dags { NATIVE_DAG_SCHEMA } else { OLDEST_SCHEMA_VERSION };
         let mut text = String::from("airflow_bundle_metadata_version: \"1.0\"\nsdk:\n  language: rust\n");
         text += &format!("  version: {}\n", quote(env!("CARGO_PKG_VERSION")));
-        text += &format!("  supervisor_schema_version: {}\n", quote(oldest_schema));
+        text += &format!("  supervisor_schema_version: {}\n", quote(DECLARED_SCHEMA));
         text += &format!("  newest_schema_version: {}\n", quote(SCHEMA_VERSION));
         text += &format!("source: {}\n", quote(source));
         if has_native_dags {

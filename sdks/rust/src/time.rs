@@ -33,6 +33,29 @@ pub(crate) fn iso_duration(duration: Duration) -> String {
     format!("PT{}S", duration.as_secs_f64())
 }
 
+/// Returns the seconds of an ISO 8601 duration. As in Pydantic, a year has 365 days. A month has no fixed length.
+pub(crate) fn parse_duration(text: &str) -> Option<f64> {
+    const DAY: f64 = 86_400.0;
+    let (sign, unsigned) = text.strip_prefix('-').map_or((1.0, text), |rest| (-1.0, rest));
+    let amounts = unsigned.strip_prefix('P').filter(|amounts| !matches!(*amounts, "" | "T"))?;
+    let (days, time) = amounts.split_once('T').unwrap_or((amounts, ""));
+    let day_units = [('Y', 365.0 * DAY), ('W', 7.0 * DAY), ('D', DAY)];
+    let time_units = [('H', 3600.0), ('M', 60.0), ('S', 1.0)];
+    let mut seconds = 0.0;
+    for (mut rest, units) in [(days, day_units), (time, time_units)] {
+        for (letter, unit) in units {
+            if let Some((amount, after)) = rest.split_once(letter) {
+                seconds += amount.parse::<f64>().ok()? * unit;
+                rest = after;
+            }
+        }
+        if !rest.is_empty() {
+            return None;
+        }
+    }
+    Some(sign * seconds).filter(|seconds: &f64| seconds.is_finite())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

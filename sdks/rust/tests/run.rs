@@ -561,7 +561,7 @@ fn malformed_error_response_is_an_error() {
 fn the_manifest_names_the_tasks() {
     let output = Command::new(program()).arg("--airflow-metadata").output().unwrap();
     let text = String::from_utf8(output.stdout).unwrap();
-    assert!(text.contains("supervisor_schema_version: \"2026-06-16\""), "{text}");
+    assert!(text.contains("supervisor_schema_version: \"2026-10-30\""), "{text}");
     assert!(text.contains("  \"dag\":\n    tasks:\n      - \"asks\"\n"), "{text}");
     assert_eq!(Command::new(program()).output().unwrap().status.code(), Some(2));
 }

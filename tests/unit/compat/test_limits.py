@@ -26,7 +26,7 @@ def test_stub_limits() -> None:
 
     hooks = [f"on_{what}_callback" for what in ("execute", "success", "failure", "retry", "skipped")]
     more = {"run_as_user": "ada", "map_index_template": "x", "pre_execute": call, "post_execute": call}
-    given = {"outlets": [Asset("a")], **dict.fromkeys(hooks, call), **more, "do_xcom_push": False}
+    given = {"outlets": [Asset("a")], **dict.fromkeys(hooks, call), **more}
     with DAG("d", schedule=None) as dag:
 
         @task.stub(queue="go", execution_timeout=timedelta(minutes=5), retries=2, **given)
@@ -70,7 +70,8 @@ def test_options_are_read_for_plain_and_mapped_stubs(monkeypatch: pytest.MonkeyP
         @task.stub
         def plain(): ...
 
-        @task.stub
+        @task.skip_if(lambda context: True)
+        @task.stub(run_as_user="ada", do_xcom_push=False)
         def mapped(day): ...
 
         @task_group
@@ -84,9 +85,15 @@ def test_options_are_read_for_plain_and_mapped_stubs(monkeypatch: pytest.MonkeyP
     serializer = serialized_objects.DagSerialization
     stored = serializer.from_dict(serializer.to_dict(dag))
     monkeypatch.setattr("airflow_handoff._store.dags.read_task", stored.get_task)
-    assert read_task_options("plain") == (300, [], ["group", "mapped"])
-    assert read_task_options("mapped") == (300, ["mapped arguments"], [])
-    assert read_task_options("group.plain") == (300, [], [])
+    assert read_task_options("plain") == (300, [], ["group", "mapped"], None, True)
+    assert read_task_options("mapped") == (
+        300,
+        ["run_as_user", "pre_execute", "mapped arguments"],
+        [],
+        "ada",
+        False,
+    )
+    assert read_task_options("group.plain") == (300, [], [], None, True)
 
 
 def test_doctor_lists_default_impersonation_for_each_stub(monkeypatch: pytest.MonkeyPatch) -> None:

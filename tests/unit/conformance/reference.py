@@ -209,6 +209,27 @@ def ask():
     return event["chosen_options"][0]
 
 
+def ask_typed():
+    if context["next_method"] is None:
+        fields = [
+            ("decimal", "1.50", "decimal"),
+            ("date", "2027-01-15", "date"),
+            ("timedelta", "PT90S", "duration"),
+        ]
+        form = {name: {"value": text, "schema": {"format": format}} for name, text, format in fields}
+        request("CreateHITLDetailPayload", ti_id=ti["id"], subject="Pay?", options=["OK"], params=form)
+        raise End("AwaitInputTask", next_method="entered", next_kwargs={})
+    entered = context["next_kwargs"]["event"]["params_input"]
+    days, minutes = map(float, entered["timedelta"].strip("PM").split("DT"))
+    objects = {
+        "decimal": ("decimal.Decimal", 1, entered["decimal"]),
+        "date": ("datetime.date", 2, entered["date"]),
+        "timedelta": ("datetime.timedelta", 2, days * 86400 + minutes * 60),
+    }
+    keys = ("__classname__", "__version__", "__data__")
+    return {name: dict(zip(keys, parts, strict=True)) for name, parts in objects.items()}
+
+
 def identity():
     return [ti["dag_id"], ti["task_id"], ti["run_id"], ti["try_number"], ti["map_index"]]
 
@@ -385,6 +406,7 @@ TASKS = {
     "defer": defer,
     "reschedule": reschedule,
     "ask": ask,
+    "ask_typed": ask_typed,
     "identity": identity,
     "previous_instance": previous_instance,
     "xcom_roundtrip": xcom_roundtrip,

@@ -47,6 +47,8 @@ class FakeApi:
     limit: list[float | None] | None = field(default_factory=lambda: [None])
     #: The tasks that expand over the result.
     mapped_dependents: list[str] = field(default_factory=list)
+    run_as_user: str | None = None
+    do_xcom_push: bool = True
     #: The values of all state stores, by key.
     state: dict[str, Any] = field(default_factory=dict)
     refuse: dict[str, tuple[int, Any]] = field(default_factory=dict)
@@ -91,6 +93,8 @@ class FakeApi:
                 "timeout_seconds": timeout,
                 "ignored": ignored,
                 "mapped_dependents": self.mapped_dependents,
+                "run_as_user": self.run_as_user,
+                "do_xcom_push": self.do_xcom_push,
             }
             return httpx.Response(200, json={"key": "handoff_task_details", "value": details})
         return self._resource(request, path, body)

@@ -524,7 +524,8 @@ def test_unenforced_stub_limits(stage: Any, limit: Any, reported: list[str]) -> 
     """The program continues, and the log lists unknown or ignored limits."""
     stage.api.limit = limit
     asked = threading.Event()
-    stage.api.on_call = lambda method, path: path.endswith("_task_details") and asked.set()
+    request_count = 1 if limit else 2  # Without the plugin, it asks again for the timeout.
+    stage.api.on_call = lambda *_: len(stage.api.bodies("_task_details")) == request_count and asked.set()
     flag = stage.folder / "asked"
     threading.Thread(target=lambda: asked.wait(60) and flag.touch()).start()
     result = stage.script(f"while not os.path.exists({str(flag)!r}): time.sleep(0.05)\nsucceed()")
@@ -722,20 +723,6 @@ def test_newer_schema_fields_are_forwarded(stage: Any) -> None:
     assert (result.state, result.lines("error")) == ("success", [])
 
 
-@pytest.mark.skipif(NEWEST < "2026-10-30", reason="stubs have no arguments there")
-@pytest.mark.parametrize(("schema", "given"), [("2026-06-16", False), ("2026-10-30", True)])
-def test_arguments_with_older_schema(stage: Any, schema: str, given: bool) -> None:
-    """The task log lists the arguments that cannot be passed."""
-    stage.api.arg_bindings = [
-        {"name": "rows", "kind": "xcom", "task_id": "load"},
-        {"name": "limit", "kind": "literal", "value": 5},
-    ]
-    result = stage.script("succeed()", schema=schema)
-    assert result.state == "success"
-    reported = [line for line in result.lines("warning") if "does not receive" in line]
-    assert [("rows, limit" in line) for line in reported] == ([] if given else [True])
-
-
 def test_reason_for_a_retry_is_masked(stage: Any) -> None:
     """Fetched secrets are removed before Airflow stores the reason."""
     stage.api.should_retry = True
@@ -822,8 +809,8 @@ def test_coordinator_exception_fails_the_task(stage: Any) -> None:
 @pytest.mark.parametrize(
     ("ignored", "options", "level"),
     [
-        (["mapped arguments"], {}, "error" if NEWEST >= "2026-10-30" else "warning"),
-        (["mapped arguments"], {"schema": "2026-06-16"}, "warning"),
+        (["mapped arguments"], {}, "error"),
+        (["mapped arguments"], {"schema": "2026-06-16"}, "error"),
         (["mapped arguments"], {"takes_arguments": False}, None),
         ([], {}, None),
         (None, {}, "warning"),
@@ -833,7 +820,7 @@ def test_coordinator_exception_fails_the_task(stage: Any) -> None:
 def test_mapped_stub_never_loses_arguments_silently(
     stage: Any, ignored: Any, options: Any, level: Any
 ) -> None:
-    """The task fails before its code runs if the program could depend on the arguments."""
+    """The task fails before its code runs."""
     stage.map_index = 0
     stage.api.limit = None if ignored is None else [None, *ignored]
     result = stage.script("set_xcom(0); succeed()", **{"schema": NEWEST, **options})

@@ -66,16 +66,20 @@ def test_earlier_xcoms_are_cleared_first(stage):
     assert (result.state, methods, result.api.lengths) == ("success", ["DELETE", "POST"], [2])
 
 
-@pytest.mark.parametrize("option", ["on_failure_callback", "mapped arguments"])
 @pytest.mark.parametrize(
-    ("strict", "state", "level"), [(False, "success", "warning"), (True, "failed", "error")]
+    ("option", "strict", "state", "level"),
+    [
+        ("on_failure_callback", False, "success", "warning"),
+        ("on_failure_callback", True, "failed", "error"),
+        ("mapped arguments", False, "failed", "error"),
+    ],
 )
 def test_ignored_options(stage, option, strict, state, level):
-    """With ``strict_options``, the method is not called."""
+    """The method of a task that fails is not called."""
     stage.map_index = 0
     stage.api.limit = [None, option]
     result = stage.run(FunctionCoordinator(push_result, strict_options=strict))
-    assert (result.state, bool(result.api.xcoms)) == (state, not strict)
+    assert (result.state, bool(result.api.xcoms)) == (state, state == "success")
     assert "@task.runtime" in result.lines(level)[-1]
 
 

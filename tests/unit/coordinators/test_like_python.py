@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import getpass
 import sys
 from pathlib import Path
 from typing import Any
@@ -123,22 +122,6 @@ def test_startup_details_that_cannot_be_encoded(stage: Any) -> None:
     assert "Cannot send the startup details" in result.lines("error")[-1]
 
 
-@pytest.mark.parametrize(
-    ("user", "strict", "state", "levels"),
-    [
-        ("another-user", True, "failed", {"error", "warning"}),
-        ("another-user", False, "success", {"warning"}),
-        (getpass.getuser(), True, "success", set()),
-    ],
-)
-def test_default_impersonation_is_an_ignored_option(stage, monkeypatch, user, strict, state, levels):
-    """The program would run as the worker's user."""
-    monkeypatch.setenv("AIRFLOW__CORE__DEFAULT_IMPERSONATION", user)
-    result = stage.script("set_xcom(True); succeed()", strict_options=strict)
-    assert (result.state, bool(result.api.xcoms)) == (state, state == "success")
-    assert {record["level"] for record in result.log if "default_impersonation" in record["event"]} == levels
-
-
 @pytest.mark.slow
 def test_success_after_the_timeout_does_not_count(stage: Any) -> None:
     """The cleanup's other requests are served."""
@@ -188,25 +171,6 @@ def test_strict_options(stage: Any, strict: bool, options: Any, state: str, logg
     result = stage.script("set_xcom(True); succeed()", strict_options=strict)
     assert (result.state, bool(result.api.xcoms)) == (state, state == "success")
     assert logged in "".join(result.lines("error" if state == "failed" else "warning"))
-
-
-@pytest.mark.parametrize(
-    ("strict", "state", "level"), [(False, "success", "warning"), (True, "failed", "error")]
-)
-def test_template_in_an_argument_fails_only_with_strict_options(stage, strict, state, level):
-    """Earlier releases passed it unchanged, and a program may fill it in."""
-    from airflow_handoff._airflow.supervisor import config, limits
-
-    if config.read_newest_schema_version() < config.SCHEMA_WITH_ARGUMENTS:
-        pytest.skip("stub tasks receive arguments from Airflow 3.4 on")
-    stage.api.limit = [None, limits.TEMPLATED_ARGUMENTS]
-    stage.api.arg_bindings = [{"name": "greeting", "kind": "literal", "value": "Hello {{ name }}"}]
-    result = stage.script(
-        "set_xcom(True); succeed()", strict_options=strict, schema=config.SCHEMA_WITH_ARGUMENTS
-    )
-    assert (result.state, bool(result.api.xcoms)) == (state, not strict)
-    (line,) = [line for line in result.lines(level) if "templates" in line]
-    assert "(greeting)" in line
 
 
 @pytest.mark.slow

@@ -95,9 +95,9 @@ def test_a_packed_program_is_a_bundle_for_every_reader(tmp_path):
     pack_program(built / "examples" / "states", bundle, source)
     found = read_executable(bundle)
     assert set(found.digests) == {"binary", "manifest", "source"}
-    assert found.metadata.sdk.supervisor_schema_version == "2026-06-16"
+    assert found.metadata.sdk.supervisor_schema_version == "2026-10-30"
     assert "ask" in found.metadata.dags["sdks_rust"].tasks
-    assert _Bundle.find([tmp_path], "sdks_rust").schema_version == "2026-06-16"
+    assert _Bundle.find([tmp_path], "sdks_rust").schema_version == "2026-10-30"
 
 
 def test_readme_configuration_is_valid():

@@ -39,6 +39,8 @@ VALID: dict[str, tuple[Any, ...]] = {
     "date": ("date", date(2027, 1, 15)),
     "timedelta": ("timedelta", timedelta(days=3, microseconds=7)),
     "negative-timedelta": ("timedelta", timedelta(seconds=-1.5)),
+    "timedelta-as-text": ("timedelta", "PT90S", timedelta(seconds=90)),
+    "timedelta-from-pydantic": ("timedelta", "-P1Y2DT3H0.5S", -timedelta(days=367, hours=3, seconds=0.5)),
     "decimal": ("decimal", Decimal("1234567.89")),
     "integral-decimal": ("decimal", Decimal(2**53 + 1)),
     "uuid": ("uuid", UUID("0193a5f2-7c1e-7b3a-9d4e-5f6a7b8c9d0e")),

@@ -38,7 +38,7 @@ def build_stack(folder: Path, database: str, bundles: Path = BUNDLES, **env: str
         "classpath": "airflow_handoff.coordinators.PythonCoordinator",
         "kwargs": {"bundles_root": str(bundles)},
     }
-    env["AIRFLOW__SDK__COORDINATORS"] = json.dumps({"python": coordinator})
+    env.setdefault("AIRFLOW__SDK__COORDINATORS", json.dumps({"python": coordinator}))
     env["AIRFLOW__SDK__QUEUE_TO_COORDINATOR"] = json.dumps({"python": "python"})
     stack = previous.build_stack(folder, database, **env)
     shutil.copy(HERE / "dags" / "interrupted.py", folder / "dags")

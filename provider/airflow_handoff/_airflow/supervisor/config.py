@@ -173,12 +173,14 @@ def is_state_cleared_on_success() -> bool:
 def get_default_impersonation() -> str | None:
     """Return the user that Python tasks run as by default, unless this process already runs as that user."""
     user = _import_conf().get("core", "default_impersonation", fallback=None)
-    if not user:
-        return None
+    return str(user) if user and not is_current_user(user) else None
+
+
+def is_current_user(user: str) -> bool:
+    """Return whether this process runs as a user of the operating system."""
     with contextlib.suppress(KeyError, OSError):  # A container's user may have no name.
-        if user == getpass.getuser():
-            return None
-    return str(user)
+        return user == getpass.getuser()
+    return False
 
 
 def get_host_environment() -> Mapping[str, str]:

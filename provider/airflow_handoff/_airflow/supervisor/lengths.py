@@ -29,14 +29,19 @@ class ResultLengths:
         if ti.map_index not in (None, -1):  # Airflow counts the instances of a mapped task.
             self.expansion_problem = None
 
-    def is_unmapped_result(self, request: Any) -> bool:
-        """Return whether a request stores the return value of this task, and the task is not mapped."""
+    def is_result(self, request: Any) -> bool:
+        """Return whether a request stores the return value of this task."""
         if type(request).__name__ != "SetXCom":
             return False
         ti = self._ti
         is_own_xcom = (request.dag_id, request.run_id, request.task_id) == (ti.dag_id, ti.run_id, ti.task_id)
-        is_unmapped = ti.map_index in (None, -1) and request.map_index in (None, -1)
-        return request.key == "return_value" and is_own_xcom and is_unmapped
+        return request.key == "return_value" and is_own_xcom
+
+    def is_unmapped_result(self, request: Any) -> bool:
+        """Like :meth:`is_result`, if the task is not mapped."""
+        return (
+            self.is_result(request) and self._ti.map_index in (None, -1) and request.map_index in (None, -1)
+        )
 
     def store_result(self, request: Any, *, value: object, forward: RequestForwarder) -> Reply:
         """

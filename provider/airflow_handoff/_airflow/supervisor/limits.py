@@ -1,5 +1,5 @@
 """
-Look up a stub task's ``execution_timeout`` and the options that have no effect on it.
+Look up the options of a stub task, and those that have no effect on it.
 
 Airflow sends only a task's identity to the worker, because Python tasks read their options from the Dag file.
 The API server has them in the serialized Dag, so the worker requests a virtual XCom that Handoff's middleware
@@ -21,6 +21,10 @@ from airflow_handoff.exceptions import HandoffError
 MAPPED_ARGUMENTS = "mapped arguments"
 #: The entry for arguments that contain braces.
 TEMPLATED_ARGUMENTS = "templates in its arguments"
+#: The entry for the values in a call, which Airflow 3.3 does not pass.
+LITERAL_ARGUMENTS = "arguments"
+#: The options that can decide whether the task runs, or what it passes on.
+HOOKS = ("pre_execute", "post_execute")
 #: Attribute names in a serialized task.
 _PYTHON_ONLY_OPTIONS = (
     "outlets",
@@ -33,8 +37,12 @@ _PYTHON_ONLY_OPTIONS = (
     "email",
     "run_as_user",
     "map_index_template",
-    "_pre_execute_hook",
-    "_post_execute_hook",
+)
+_EXPRESSION_PATTERN = re.compile(r"\{\{-?\s*((?:[A-Za-z_(]|['\"][^'\"]*['\"]\s*[|~]).*?)\}\}", re.DOTALL)
+_STATEMENT_PATTERN = re.compile(r"\{%-?\s*(?:if|for|set|with|include|raw)\b.*?%\}", re.DOTALL)
+#: An action of a Go template has an operand such as ``.Name`` or ``$item``, or ends a block.
+_GO_ACTION_PATTERN = re.compile(
+    r"[\s(][.$](?:[A-Za-z]|\s|$)|^(?:end|else|break|continue)\b|^(?:define|template) \""
 )
 
 
@@ -49,6 +57,8 @@ class TaskOptions(NamedTuple):
     ignored: list[str]
     #: The tasks and task groups that expand over its result.
     mapped_dependents: Sequence[str] = ()
+    run_as_user: str | None = None
+    do_xcom_push: bool = True
 
 
 def fetch_task_options(client: Any, ti: Any) -> TaskOptions:
@@ -62,7 +72,7 @@ def fetch_task_options(client: Any, ti: Any) -> TaskOptions:
     details = client.xcoms.get(ti.dag_id, ti.run_id, ti.task_id, Call.TASK_DETAILS).value
     if not isinstance(details, dict):
         raise LimitUnknown("Handoff is not installed on the API server")
-    return TaskOptions(details["timeout_seconds"], details["ignored"], details["mapped_dependents"])
+    return TaskOptions(**{name: details[name] for name in TaskOptions._fields})
 
 
 def read_task_options(ti_id: str) -> TaskOptions:
@@ -80,7 +90,15 @@ def read_task_options(ti_id: str) -> TaskOptions:
     dependents = []
     if not task.is_mapped:  # Airflow expands over the instances of a mapped task, whatever they return.
         dependents = sorted(node.node_id for node in task.iter_mapped_dependants())
-    return TaskOptions(timeout_seconds, list_ignored_options(task), dependents)
+    ignored = list_ignored_options(task)
+    return TaskOptions(
+        timeout_seconds, ignored, dependents, task.run_as_user, _get_option(task, "do_xcom_push", True)
+    )
+
+
+def _get_option(task: Any, name: str, default: object = None) -> Any:
+    """Return an argument of a task. A mapped one has no attribute for some of them."""
+    return getattr(task, "partial_kwargs", {}).get(name, getattr(task, name, default))
 
 
 def list_ignored_options(task: Any) -> list[str]:
@@ -90,15 +108,18 @@ def list_ignored_options(task: Any) -> list[str]:
     :param task: A task from a serialized Dag.
     """
     option_names = [name for name in _PYTHON_ONLY_OPTIONS if getattr(task, name, None)]
-    if not getattr(task, "do_xcom_push", True):
-        option_names.append("do_xcom_push")
+    option_names += [name for name in HOOKS if _has_hook(task, name)]
     if getattr(task, "multiple_outputs", False):  # Implied by `-> dict`, so report it only if a key is read.
         key_read_pattern = re.compile(f"task_ids='{re.escape(task.task_id)}'[^)]*key='(?!return_value')")
         if any(key_read_pattern.search(f"{vars(downstream)}") for downstream in task.downstream_list):
             option_names.append("multiple_outputs")
     if argument_option := _find_ignored_arguments(task):
         option_names.append(argument_option)
-    return [name.removeprefix("has_").removesuffix("_hook").removeprefix("_") for name in option_names]
+    return [name.removeprefix("has_") for name in option_names]
+
+
+def _has_hook(task: Any, name: str) -> bool:
+    return bool(getattr(task, f"_{name}_hook", None) or getattr(task, "partial_kwargs", {}).get(name))
 
 
 def _find_ignored_arguments(task: Any) -> str | None:
@@ -106,15 +127,28 @@ def _find_ignored_arguments(task: Any) -> str | None:
     if task.is_mapped:  # The program of a native Dag resolves them itself.
         return None if is_native_dag_file(task.dag.fileloc) else MAPPED_ARGUMENTS
     if hasattr(task, "arg_bindings"):
-        has_templates = any("{{" in str(binding.get("value")) for binding in task.arg_bindings or ())
+        has_templates = any(has_jinja(binding.get("value")) for binding in task.arg_bindings or ())
         return TEMPLATED_ARGUMENTS if has_templates else None
     # Airflow 3.3 derives only dependencies from the arguments.
     op_args = getattr(task, "op_args", None) or ()
     op_kwargs = getattr(task, "op_kwargs", None) or {}
     arguments = [*op_args, *op_kwargs.values()]
     if any(not str(value).startswith("{{ task_instance.xcom_pull(") for value in arguments):
-        return "arguments"
+        return LITERAL_ARGUMENTS
     return None
+
+
+def has_jinja(value: object) -> bool:
+    """Return whether a value has a Jinja template, as opposed to a Go template such as ``{{ .Name }}``."""
+    if isinstance(value, dict):
+        return any(map(has_jinja, value.values()))
+    if isinstance(value, list | tuple):
+        return any(map(has_jinja, value))
+    if not isinstance(value, str):
+        return False
+    expressions = _EXPRESSION_PATTERN.findall(value)
+    has_expression = any(not _GO_ACTION_PATTERN.search(expression) for expression in expressions)
+    return has_expression or bool(_STATEMENT_PATTERN.search(value))
 
 
 def list_ignored_settings() -> list[str]:

@@ -45,12 +45,16 @@ class Lookups:
         if name in ("GetVariable", "GetConnection"):
             return self._read_from_worker_secrets(request) or forward(request)
         reply = forward(request)
-        if name == "GetXCom" and request.map_index is None and _is_missing_xcom(reply):
+        if (
+            name == "GetXCom"
+            and request.map_index is None
+            and (_is_missing_xcom(reply) or _is_in_loop(reply))
+        ):
             return self._pull_mapped_xcoms(request, forward)
         return reply
 
     def _pull_mapped_xcoms(self, request: Any, forward: Callable[[Any], Reply]) -> Reply:
-        """Return the values of all instances of a task, as ``xcom_pull`` does without ``map_indexes``."""
+        """Return the values of all instances or iterations of a task, as a Python task gets them."""
         from airflow.sdk.execution_time.comms import GetXComSequenceSlice
 
         fields = request.model_dump(exclude={"type", "map_index"})
@@ -138,6 +142,11 @@ def get_secrets_team(dag_run: Any) -> str | None:
 
 def _is_missing_xcom(reply: Reply) -> bool:
     return reply.body is not None and reply.body["type"] == "XComResult" and reply.body.get("value") is None
+
+
+def _is_in_loop(reply: Reply) -> bool:
+    """Return whether Airflow has refused one XCom because the task has one for each iteration of a loop."""
+    return "loop producer requires" in str(reply.error)
 
 
 def _read_secret(backend: Any, request: Any, team_name: str | None) -> Any:

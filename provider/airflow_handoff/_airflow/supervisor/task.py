@@ -16,14 +16,12 @@ from typing import Any
 
 from airflow_handoff._airflow.supervisor.config import (
     HAS_COORDINATORS,
-    SCHEMA_WITH_ARGUMENTS,
     BaseCoordinator,
     NoCoordinators,
     get_custom_xcom_backend,
     get_state_store_backend,
     is_state_cleared_on_success,
     needs_translation,
-    read_newest_schema_version,
 )
 from airflow_handoff._airflow.supervisor.lengths import ResultLengths
 from airflow_handoff._airflow.supervisor.lookups import Lookups, get_secrets_team
@@ -127,6 +125,11 @@ class TaskSupervisor(ActivitySubprocess):
         self._log = _worker_log.bind()  # Bind once instead of for every line.
         #: The fields that each argument sets, by its name, before they are translated for the program.
         self._argument_fields: dict[str, set[str]] = {}
+        self._literal_arguments: list[str] = []
+        #: The values in the stub's call that the program's schema cannot pass. A task's result is not one.
+        self.lost_arguments: list[str] = []
+        #: Whether the task's return value is stored.
+        self.stores_result = True
         self.log_message = build_log_writer(self._get_target_loggers())
         self._lookups = Lookups(self.log_message)
         self.result_lengths = ResultLengths(workload.ti)
@@ -159,13 +162,7 @@ class TaskSupervisor(ActivitySubprocess):
             body.update(self._replies.pop().body or {})
         ti_context = body.get("ti_context") or {}
         if self._argument_fields and not ti_context.get("arg_bindings"):
-            names = ", ".join(self._argument_fields)
-            text = (
-                f"The program does not receive the task's arguments ({names}) because "
-                "its schema version does not support them. Build it with a newer SDK, or read the "
-                "XComs of upstream tasks instead."
-            )
-            self.log_message(logging.WARNING, text, {})
+            self.lost_arguments = self._literal_arguments
         return body
 
     def list_lost_argument_fields(self, details: Mapping[str, Any]) -> list[str]:
@@ -198,15 +195,15 @@ class TaskSupervisor(ActivitySubprocess):
         self._argument_fields = {
             str(binding.name): set(binding.model_dump(exclude_defaults=True)) for binding in bindings
         }
+        self._literal_arguments = [
+            str(binding.name)
+            for binding in bindings
+            if binding.kind == "literal" and not binding.from_default
+        ]
         self._lookups.argument_tasks = {getattr(binding, "task_id", "") for binding in bindings}
         self._lookups.team_name = get_secrets_team(ti_context.dag_run)
         self._backend_process.team_name = self._lookups.team_name
         return ti_context
-
-    @property
-    def supports_arguments(self) -> bool:
-        """Whether both Airflow and the runtime's schema can pass the arguments of a stub call."""
-        return (self._subprocess_schema_version or read_newest_schema_version()) >= SCHEMA_WITH_ARGUMENTS
 
     @property
     def should_retry(self) -> bool:
@@ -230,6 +227,8 @@ class TaskSupervisor(ActivitySubprocess):
 
     def answer_request(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
         """Handle a request. Errors are returned as replies."""
+        if not self.stores_result and self.result_lengths.is_result(model):
+            return Reply()
         forward = functools.partial(self._forward_request, request_id=request_id, carrier=carrier)
         if self.result_lengths.is_unmapped_result(model):
             forward = functools.partial(self.result_lengths.store_result, value=model.value, forward=forward)

@@ -60,6 +60,10 @@ func (d *decoder) decode(v reflect.Value, info *typeInfo, depth int) (err error)
 		return d.mapping(v, info.elem, depth+1)
 	case reflect.Struct:
 		return d.structure(v, info, depth+1)
+	case reflect.Int64:
+		if v.Type() == durationType {
+			return d.duration(v)
+		}
 	}
 	return d.scalar(v)
 }
@@ -129,6 +133,20 @@ func (d *decoder) custom(v reflect.Value, depth int) error {
 		return err
 	}
 	return json.Unmarshal(text, target)
+}
+
+// duration decodes into a time.Duration. Only a Go program means nanoseconds by a number.
+func (d *decoder) duration(v reflect.Value) error {
+	if text, rest, err := msgp.ReadStringBytes(d.data); err == nil {
+		duration, err := parseDuration(text)
+		v.SetInt(int64(duration))
+		d.data = rest
+		return err
+	}
+	if d.mode == Literal || d.mode == Param {
+		return fmt.Errorf(`%w (pass a timedelta or a string such as "PT90S", or read a number of seconds as TimeDelta)`, d.mismatch(v))
+	}
+	return d.scalar(v)
 }
 
 func (d *decoder) scalar(v reflect.Value) error {

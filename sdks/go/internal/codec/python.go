@@ -77,7 +77,11 @@ func (t *DateTime) UnmarshalJSON(text []byte) error {
 
 func (d TimeDelta) MarshalJSON() ([]byte, error) { return json.Marshal(d.Seconds()) }
 
-func (d *TimeDelta) UnmarshalJSON(text []byte) error {
+func (d *TimeDelta) UnmarshalJSON(text []byte) (err error) {
+	if iso, isString := strings.CutPrefix(string(text), `"`); isString {
+		d.Duration, err = parseDuration(strings.TrimSuffix(iso, `"`))
+		return err
+	}
 	seconds, err := strconv.ParseFloat(string(text), 64)
 	if err != nil || math.Abs(seconds) >= math.MaxInt64/1e9 {
 		return fmt.Errorf("expected a duration in seconds of at most 292 years, got %s", quoteJSON(string(text)))
@@ -185,6 +189,8 @@ func (d *decoder) object(o *object, v reflect.Value, info *typeInfo, depth int) 
 	}
 	if reflect.TypeOf(value) == v.Type() {
 		v.Set(reflect.ValueOf(value))
+	} else if delta, isDelta := value.(TimeDelta); isDelta && v.Type() == durationType {
+		v.SetInt(int64(delta.Duration))
 	} else if d.data, err = o.dataFor(value, v); err == nil {
 		err = d.decode(v, info, depth)
 	}
@@ -198,9 +204,6 @@ func (o *object) dataFor(scalar any, v reflect.Value) ([]byte, error) {
 	case DateTime:
 		return encodeText(nil, value)
 	case TimeDelta:
-		if v.Type() == durationType {
-			return msgp.AppendInt64(nil, int64(value.Duration)), nil
-		}
 		if v.CanInt() { // the unit of a type that is derived from time.Duration cannot be detected
 			return nil, fmt.Errorf("expected %s, got a timedelta (use time.Duration, or float64 for seconds)", v.Type())
 		}

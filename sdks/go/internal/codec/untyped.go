@@ -17,6 +17,10 @@ const (
 	Floats
 	// Verbatim is like Exact, but leaves serialized Python objects as maps.
 	Verbatim
+	// Literal is like Exact, but a number is not a time.Duration, because nobody who writes one means nanoseconds.
+	Literal
+	// Param is like Literal, with the numbers of Floats.
+	Param
 )
 
 // Any decodes the value in Verbatim mode.
@@ -70,7 +74,7 @@ func (m Mode) widen(value any) any {
 			return m.widen(int64(number))
 		}
 	case int64:
-		if m == Floats && -1<<53 <= number && number <= 1<<53 {
+		if (m == Floats || m == Param) && -1<<53 <= number && number <= 1<<53 {
 			return float64(number)
 		}
 	}

@@ -5,9 +5,8 @@ from __future__ import annotations
 import os
 import shlex
 from collections.abc import Iterator
-from pathlib import Path
 
-from airflow_handoff_sdk.project import Patterns, Selection, is_credential, matches_patterns
+from airflow_handoff_sdk.project import Patterns, Selection, matches_patterns
 
 _MAX_LEFT_OUT_NAMES = 10
 _MAX_LARGEST_FOLDERS = 5
@@ -19,7 +18,7 @@ _NOT_DATA = (
 )
 
 
-def describe_project_bundle(folder: Path, selection: Selection) -> Iterator[str]:
+def describe_project_bundle(selection: Selection) -> Iterator[str]:
     """Yield the messages for a bundle that has all selected files."""
     if selection.left_out:
         rest = len(selection.left_out) - _MAX_LEFT_OUT_NAMES
@@ -27,10 +26,6 @@ def describe_project_bundle(folder: Path, selection: Selection) -> Iterator[str]
         yield f"left out: {names}" + (f" and {rest} more" if rest > 0 else "")
     yield from _describe_credentials(selection.credentials)
     unasked = sorted(set(selection.files) - set(selection.included))
-    credentials = [name for name in unasked if is_credential(folder / name)]
-    if credentials:
-        options = _format_options("--exclude", credentials)
-        yield f"warning: the bundle has files that are named like credentials; leave them out with {options}"
     hidden = [name for name in unasked if "/." in f"/{name}" and not name.endswith(_USUAL_HIDDEN_FILES)]
     if hidden:
         yield f"warning: the bundle has hidden files: {_summarize_files(hidden)}"
@@ -39,20 +34,15 @@ def describe_project_bundle(folder: Path, selection: Selection) -> Iterator[str]
         yield f"warning: the bundle has files that Git ignores: {_summarize_files(ignored)}"
 
 
-def describe_module_bundle(
-    folder: Path, selection: Selection, entry: str, mentioned: list[str]
-) -> Iterator[str]:
+def describe_module_bundle(selection: Selection, entry: str, mentioned: list[str]) -> Iterator[str]:
     """Yield the messages for a bundle that has only the entry file and what ``--include`` asks for.
 
     :param mentioned: the files that the entry file names.
     """
     omitted = set(selection.files) - {entry, *selection.included}
-    credentials = {name for name in omitted if is_credential(folder / name)}
-    yield from _describe_credentials(sorted({*selection.credentials, *credentials}))
+    yield from _describe_credentials(selection.credentials)
     data_files = [
-        name
-        for name in sorted(omitted - credentials)
-        if name in mentioned or not matches_patterns(name.lower(), _NOT_DATA)
+        name for name in sorted(omitted) if name in mentioned or not matches_patterns(name.lower(), _NOT_DATA)
     ]
     if data_files:
         yield (

@@ -79,11 +79,13 @@ def _parse_duration(value: Any) -> datetime.timedelta:
     import re
 
     part = r"(?:(-?[\d.]+(?:e[+-]?\d+)?)%s)?"
-    match = re.fullmatch(f"P{part % 'W'}{part % 'D'}(?:T{part % 'H'}{part % 'M'}{part % 'S'})?", value)
-    if match is None:
+    day_parts = f"{part % 'Y'}{part % 'W'}{part % 'D'}"
+    match = re.fullmatch(f"-?P{day_parts}(?:T{part % 'H'}{part % 'M'}{part % 'S'})?", value)
+    if match is None or not any(match.groups()):
         raise ValueError(f"expected a duration such as PT90S, got {value!r}")
-    weeks, days, hours, minutes, seconds = (float(group or 0) for group in match.groups())
-    return datetime.timedelta(days, seconds, 0, 0, minutes, hours, weeks)
+    years, weeks, days, hours, minutes, seconds = (float(group or 0) for group in match.groups())
+    length = datetime.timedelta(365 * years + days, seconds, 0, 0, minutes, hours, weeks)  # As in Pydantic.
+    return -length if value.startswith("-") else length
 
 
 def _parse_decimal(value: Any) -> decimal.Decimal:

@@ -7,7 +7,7 @@ import logging
 
 from airflow_handoff_sdk.context import current_context
 from airflow_handoff_sdk.errors import HumanTimeout
-from airflow_handoff_sdk.jsonsafe import check, revive
+from airflow_handoff_sdk.jsonsafe import revive
 from airflow_handoff_sdk.outcomes import Suspend, iso_duration
 from airflow_handoff_sdk.replay import ASK_METHOD, Discarded, describe_content
 from airflow_handoff_sdk.requests import UNSET, AwaitInputTask, CreateHITLDetailPayload
@@ -92,18 +92,22 @@ def ask_human(
         the function catches the error or the retry policy decides otherwise.
     :raises ValueError: for empty or duplicate options, invalid defaults, or an empty list of users.
     """
+    from airflow_handoff_sdk.forms import Form  # Most tasks ask nothing.
+
     context = current_context()
     replay = context.replay
     if isinstance(options, str):
         replay.fail(f"options={options!r} makes each character an option. Pass a list, as in [{options!r}].")
-    fields = check(_expand_form_fields(params or {}), "params")
-    values = {name: field["value"] for name, field in fields.items()}
+    form = Form(params or {})
+    values = {name: field["value"] for name, field in form.fields.items()}
     content = describe_content(subject, body, options, values)
     content["strict"] = strict is not False
     with replay.lock:
         replayed = replay.next(subject, content)
         if isinstance(replayed, dict):
-            return _read_answer(subject, replayed, options)
+            answer = _read_answer(subject, replayed, options)
+            answer.params_input = form.restore_types(answer.params_input)
+            return answer
         if isinstance(replayed, Discarded):
             body = replayed.add_notice(body)
             if replayed.is_from_user:  # A timeout must not overrule that user.
@@ -119,7 +123,7 @@ def ask_human(
                 body=body,
                 defaults=UNSET if defaults is None else list(defaults),
                 multiple=multiple,
-                params=fields,
+                params=form.fields,
                 assigned_users=[dict(user) for user in assigned_users or ()],  # type: ignore[misc]
             )
         )
@@ -155,13 +159,3 @@ def _check_options(options: list[str], defaults: list[str], multiple: bool) -> N
         raise ValueError(
             f"the defaults {defaults!r} are not a valid choice from {options!r} with multiple={multiple}"
         )
-
-
-def _expand_form_fields(params: dict[str, Any]) -> dict[str, Any]:
-    """Return the form fields in the expanded format that the Airflow UI expects."""
-    fields = {}
-    for name, value in params.items():
-        is_expanded = isinstance(value, dict) and "schema" in value
-        field = dict(value) if is_expanded else {"value": value, "schema": {}}
-        fields[name] = {"value": None, "description": None, **field}
-    return fields

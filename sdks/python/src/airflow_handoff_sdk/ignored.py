@@ -6,45 +6,28 @@ import os
 import subprocess
 import tempfile
 from pathlib import Path
-from typing import NamedTuple
 
 _LIST_IGNORED = ("ls-files", "-z", "--others", "--ignored", "--exclude-standard")
 
 
-class GitStatus(NamedTuple):
-    """What Git says about the files of a project.
-
-    :param ignored: those that it ignores, or would once the project is a repository.
-    :param unknown: those in a repository in which it fails, for example because another user owns it.
-    """
-
-    ignored: set[str]
-    unknown: set[str]
-
-
-def read_git_status(project: Path, files: list[str]) -> GitStatus:
-    """Ask Git about *files* in each repository that has some of them."""
+def find_ignored_files(project: Path, files: list[str]) -> set[str]:
+    """Return those of *files* that Git ignores, or would once the project is a repository."""
     project = project.resolve()
     real_paths = {name: (project / name).resolve() for name in files}
     ignored: set[Path] = set()
-    failed_folders = set()
     for folder in (project, *_find_other_repositories(project, list(real_paths.values()))):
         output = _run_git(folder, *_LIST_IGNORED)
         if output is None:
-            if any(os.path.exists(parent / ".git") for parent in (folder, *folder.parents)):
-                failed_folders.add(folder)
             output = _list_ignored_without_repository(folder)
         ignored.update(folder / name for name in os.fsdecode(output or b"").split("\0") if name)
 
-    status = GitStatus(set(), set())
+    names = set()
     for name, real_path in real_paths.items():
         # Git lists a link or a repository, but not the files in it.
         paths = {project / name, *(project / name).parents, real_path, *real_path.parents}
         if ignored & (paths - {project, *project.parents}):
-            status.ignored.add(name)
-        if failed_folders & paths:
-            status.unknown.add(name)
-    return status
+            names.add(name)
+    return names
 
 
 def _find_other_repositories(project: Path, real_paths: list[Path]) -> list[Path]:

@@ -6,8 +6,8 @@ or ``main.py`` imports the tasks. Any other name produces an executable (format 
 shell launcher, the source, the manifest and a trailer. For a folder whose ``tasks.py`` or ``main.py`` imports
 another of its modules, the folder's files follow the launcher.
 
-Neither has ``.env*``, version control, virtual environments, caches, earlier bundles, or credentials that Git
-ignores. ``--include`` and ``--exclude`` change that.
+Neither has ``.env*``, version control, virtual environments, caches, earlier bundles, or credentials.
+``--include`` and ``--exclude`` change that.
 
 An executable bundle runs with ``$AIRFLOW_HANDOFF_PYTHON`` (default: ``python3``), which must be able to
 import the SDK. Coordinators do not forward that variable or ``PYTHONPATH``, so set both in ``env``.
@@ -32,8 +32,9 @@ from airflow_handoff_sdk.loading import FILES_PREFIX, FILES_VERSION, MAGIC, load
 from airflow_handoff_sdk.project import ARCHIVE_MANIFEST, Patterns, Selection
 from airflow_handoff_sdk.unpacking import CHUNK_BYTES, extract_archive
 
-#: The oldest schema with native Dags. Airflow 3.4.0 would refuse a bundle that requires a later one.
-_NATIVE_DAG_SCHEMA = "2026-10-30"
+#: The oldest schema with task arguments and native Dags. Airflow's coordinator uses only the one that a
+#: bundle declares, and Airflow 3.4.0 would refuse a later one.
+_DECLARED_SCHEMA = "2026-10-30"
 _LAUNCHER = b"""#!/bin/sh
 exec "${AIRFLOW_HANDOFF_PYTHON:-python3}" -m airflow_handoff_sdk.run "$0" "$@"
 exit 127
@@ -55,16 +56,15 @@ def render_manifest(source: str) -> str:
     import json
 
     from airflow_handoff_sdk import __version__
-    from airflow_handoff_sdk.requests import OLDEST_SCHEMA_VERSION, SCHEMA_VERSION
+    from airflow_handoff_sdk.requests import SCHEMA_VERSION
     from airflow_handoff_sdk.tasks import DAGS, group_tasks_by_dag
 
-    schema = _NATIVE_DAG_SCHEMA if DAGS else OLDEST_SCHEMA_VERSION
     lines = [
         'airflow_bundle_metadata_version: "1.0"',
         "sdk:",
         "  language: python",
         f'  version: "{__version__}"',
-        f'  supervisor_schema_version: "{schema}"',
+        f'  supervisor_schema_version: "{_DECLARED_SCHEMA}"',
         f'  newest_schema_version: "{SCHEMA_VERSION}"',
         f"source: {json.dumps(source)}",
         *([f"entrypoint_path: {json.dumps(source)}"] if DAGS else []),
@@ -145,7 +145,7 @@ def _pack_folder_as_archive(folder: Path, entry: str, selection: Selection, scra
     generated = {} if entry == "__main__.py" else {"__main__.py": f"import {Path(entry).stem}\n"}
     bundle = scratch / f"{folder.resolve().name}.pyz"
     _write_archive(bundle, folder, [name for name in selection.files if name != ARCHIVE_MANIFEST], generated)
-    _report(*contents.describe_project_bundle(folder, selection))
+    _report(*contents.describe_project_bundle(selection))
     _import_tasks(lambda: load(str(bundle), may_be_replaced=False), bundle, folder / entry)
     with ZipFile(bundle, "a") as packed:
         packed.writestr(_describe_member(ARCHIVE_MANIFEST, 0o644), render_manifest(folder.resolve().name))
@@ -157,10 +157,10 @@ def _pack_folder_as_executable(folder: Path, entry: str, selection: Selection, s
     source = (folder / entry).read_bytes()
     tree = ast.parse(source, str(folder / entry))
     if imports_own_modules(tree, entry, selection.files):
-        _report(*contents.describe_project_bundle(folder, selection))
+        _report(*contents.describe_project_bundle(selection))
         return _pack_files_as_executable(folder, entry, selection.files, scratch)
     mentioned = find_mentioned_files(tree, selection.files)
-    _report(*contents.describe_module_bundle(folder, selection, entry, mentioned))
+    _report(*contents.describe_module_bundle(selection, entry, mentioned))
     if selection.included:
         return _pack_files_as_executable(folder, entry, [entry, *selection.included], scratch)
     _import_tasks(lambda: load(shutil.copy(str(folder / entry), str(scratch))), scratch, folder / entry)

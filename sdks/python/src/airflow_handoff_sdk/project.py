@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import os
+import re
 from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import NamedTuple
 from zipfile import BadZipFile, ZipFile
 
-from airflow_handoff_sdk.ignored import read_git_status
+from airflow_handoff_sdk.ignored import find_ignored_files
 from airflow_handoff_sdk.loading import MAGIC
 
 ARCHIVE_MANIFEST = "airflow-metadata.yaml"
@@ -24,7 +25,11 @@ CREDENTIAL_NAMES = (
     *("id_rsa", "id_dsa", "id_ecdsa", "id_ed25519", "*.key", "key.pem", "*priv*key.pem"),
     *("credentials", "*credentials.json", "*service[-_]account*.json", "client_secret*.json"),
     *("secrets.json", "secrets.toml", "secrets.yaml", "secrets.yml"),
+    *(".git-credentials", ".npmrc", "kubeconfig", "*.p12", "*.pfx"),
 )
+#: A private key, also inside the JSON of a service account, whose file can have any name.
+_PRIVATE_KEY = re.compile(rb"-----BEGIN [A-Z ]*PRIVATE KEY-----")
+_MAX_KEY_FILE_BYTES = 65_536
 
 
 class Patterns(NamedTuple):
@@ -40,7 +45,7 @@ class Selection(NamedTuple):
     :param files: what a bundle with several modules has.
     :param included: those of *files* that ``--include`` asks for.
     :param ignored: those of *files* that Git ignores.
-    :param credentials: the credentials that are left out because Git ignores them, or cannot tell.
+    :param credentials: the credentials that are left out because ``--include`` does not name them.
     :param left_out: whatever else is left out. A folder ends with a slash.
     """
 
@@ -55,8 +60,8 @@ def select_files(project: Path, output: Path, patterns: Patterns) -> Selection:
     """Decide for each file of a project whether it belongs in the bundle *output*."""
     found, left_out = _walk_project(project, output, patterns)
     included = {name for name in found if _is_included(project, name, patterns)}
-    ignored, unknown = read_git_status(project, found)
-    credentials = {name for name in (ignored | unknown) - included if is_credential(project / name)}
+    ignored = find_ignored_files(project, found)
+    credentials = {name for name in set(found) - included if is_credential(project / name)}
     return Selection(
         files=[name for name in found if name not in credentials],
         included=sorted(included),
@@ -73,9 +78,14 @@ def matches_patterns(name: str, patterns: tuple[str, ...]) -> bool:
 
 
 def is_credential(path: Path) -> bool:
-    """Return whether a file, or the target of this link, is named like credentials."""
+    """Return whether a file, or the target of this link, is named like credentials or has a private key."""
     names = {path.name.lower(), path.resolve().name.lower()}
-    return any(fnmatchcase(name, pattern) for name in names for pattern in CREDENTIAL_NAMES)
+    if any(fnmatchcase(name, pattern) for name in names for pattern in CREDENTIAL_NAMES):
+        return True
+    if path.suffix == ".py":  # A program cannot run without its modules.
+        return False
+    is_small_file = path.is_file() and path.stat().st_size <= _MAX_KEY_FILE_BYTES
+    return is_small_file and _PRIVATE_KEY.search(path.read_bytes()) is not None
 
 
 def _walk_project(project: Path, output: Path, patterns: Patterns) -> tuple[list[str], list[str]]:

@@ -1,0 +1,85 @@
+package airflowhandoff
+
+import (
+	"fmt"
+
+	"airflowhandoff/internal/codec"
+)
+
+// Field is a form field with a description or a schema. Use it as a value of [Question.Params].
+type Field struct {
+	Value       any            // the initial value
+	Description string         // Markdown
+	Schema      map[string]any // the JSON Schema that the value must satisfy
+}
+
+// form is the form of a question.
+type form struct {
+	fields  object // as Airflow stores them
+	shown   object // the initial values, as users see them
+	initial object // the initial values, with their Python types
+}
+
+func buildForm(params map[string]any) (form, error) {
+	built := form{object{}, object{}, object{}}
+	for name, value := range params {
+		field := Field{Value: value}
+		switch value := value.(type) {
+		case Field:
+			field = value
+		case *Field:
+			field = *value
+		}
+		plain, err := codec.NormalizeLiteral([]any{field.Value, field.Schema})
+		if err != nil {
+			return built, fmt.Errorf("invalid form field %q: %w", name, err)
+		}
+		built.initial[name] = plain.([]any)[0]
+		text, schema := describeField(built.initial[name], plain.([]any)[1].(object))
+		built.shown[name] = text
+		var description any
+		if field.Description != "" {
+			description = field.Description
+		}
+		built.fields[name] = object{"value": text, "description": description, "schema": schema}
+	}
+	return built, nil
+}
+
+// describeField returns a normalized value as users edit it, and its schema with the format of a decimal, a date or a
+// duration.
+func describeField(plain any, schema object) (any, object) {
+	text, format := codec.ToText(plain)
+	switch format {
+	case "":
+		return text, schema
+	case "decimal":
+		return text, merge(object{"type": []any{"string", "number"}, "format": format}, schema)
+	}
+	return text, merge(object{"type": "string", "format": format}, schema)
+}
+
+// readValues returns the values of an answer, each with the type of its initial value.
+func (f form) readValues(event object) (object, error) {
+	values, _ := copyValue(event["params_input"]).(object)
+	for name, entered := range values {
+		value, err := codec.FromText(f.initial[name], entered)
+		if err != nil {
+			return nil, Fail(fmt.Sprintf("cannot read the form field %q: %s", name, err))
+		}
+		values[name] = value
+	}
+	return values, nil
+}
+
+// Field decodes the value of a form field. A value that the variable cannot hold is an error.
+func (a Answer) Field(name string, into any) error {
+	value, found := a.Params[name]
+	if !found {
+		return fmt.Errorf("the answer has no form field %q", name)
+	}
+	if err := convert(value, into, codec.Literal); err != nil {
+		return fmt.Errorf("cannot read the form field %q: %w", name, err)
+	}
+	return nil
+}

@@ -1,0 +1,155 @@
+"""A stub's options and arguments are applied, or its program does not start."""
+
+from __future__ import annotations
+
+import getpass
+import sys
+
+import pytest
+
+from airflow_handoff._airflow.supervisor import config, limits
+from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_REGIONS
+from airflow_handoff.coordinators.base import SubprocessCoordinator
+from airflow_handoff.coordinators.launch import Launch
+
+pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on")
+passes_arguments = pytest.mark.skipif(not HAS_REGIONS, reason="stubs receive arguments from Airflow 3.4 on")
+WORKER = getpass.getuser()
+OLD_SCHEMA = "2026-06-16"
+
+
+def run_stub(stage, schema=OLD_SCHEMA, **settings):
+    """Return the errors of a stub, after checking that its program has started only if there are none."""
+    marker = stage.folder / "started"
+    program = stage.folder / "program.py"
+    program.write_text(f"open({str(marker)!r}, 'w').close()\n{stage.runtime}\nset_xcom(True); succeed()")
+
+    class Coordinator(SubprocessCoordinator):
+        def launch(self, what, **kwargs):
+            return Launch(command=[sys.executable, str(program)], schema_version=schema)
+
+    result = stage.run(Coordinator(**settings))
+    errors = "".join(result.lines("error"))
+    assert (result.state, marker.exists()) == (("failed", False) if errors else ("success", True))
+    return errors
+
+
+@pytest.mark.parametrize("hook", ["pre_execute", "post_execute"])
+def test_a_hook_fails_the_stub(stage, hook):
+    """``skip_if`` is a ``pre_execute``."""
+    stage.api.limit = [None, hook]
+    errors = run_stub(stage)
+    assert hook in errors
+    assert "@task.runtime" in errors
+
+
+@pytest.mark.parametrize(
+    ("run_as_user", "default", "source"),
+    [
+        ("sandbox", "", "run_as_user is 'sandbox'"),
+        (None, "sandbox", "default_impersonation is 'sandbox'"),
+        (WORKER, "sandbox", ""),
+        (None, WORKER, ""),
+    ],
+)
+def test_a_stub_never_runs_as_another_user_than_the_named_one(
+    stage, monkeypatch, run_as_user, default, source
+):
+    """The task's option overrides the setting."""
+    monkeypatch.setenv("AIRFLOW__CORE__DEFAULT_IMPERSONATION", default)
+    stage.api.run_as_user = run_as_user
+    stage.api.limit = [None, "run_as_user"] if run_as_user else [None]
+    errors = run_stub(stage, strict_options=True)
+    assert (source in errors, bool(errors)) == (True, bool(source))
+
+
+def test_without_do_xcom_push_only_the_result_is_not_stored(stage):
+    """As in a Python task, other XComs are."""
+    stage.api.do_xcom_push = False
+    result = stage.script('set_xcom([1, 2]); set_xcom(3, "count"); succeed()')
+    assert (result.state, result.api.xcoms) == ("success", {"count": 3})
+
+
+def test_options_that_cannot_be_fetched_fail_the_attempt(stage):
+    """Any of them could forbid the start."""
+    stage.api.refuse["/handoff_task_details"] = (403, "denied")
+    assert "Cannot read the options" in run_stub(stage)
+
+
+def test_a_server_without_the_plugin_runs_the_stub(stage):
+    """It has no options to report."""
+    stage.api.limit = None
+    assert run_stub(stage) == ""
+
+
+@pytest.mark.parametrize("takes_arguments", [None, False])
+@pytest.mark.parametrize("lost", [limits.LITERAL_ARGUMENTS, limits.MAPPED_ARGUMENTS])
+def test_arguments_that_airflow_does_not_pass_fail_the_stub(stage, lost, takes_arguments):
+    """A coordinator can declare that its programs need none."""
+    stage.api.limit = [None, lost]
+    assert ("takes_arguments" in run_stub(stage, takes_arguments=takes_arguments)) == (
+        takes_arguments is None
+    )
+
+
+@passes_arguments
+@pytest.mark.parametrize(
+    ("binding", "fails"),
+    [
+        ({"kind": "literal", "value": True}, True),
+        ({"kind": "literal", "value": True, "from_default": True}, False),
+        ({"kind": "xcom", "task_id": "upstream"}, False),
+    ],
+)
+def test_a_value_that_the_schema_cannot_pass_fails_the_stub(stage, binding, fails):
+    """An upstream task is only a dependency."""
+    stage.api.arg_bindings = [{"name": "dry_run", **binding}]
+    assert ("(dry_run)" in run_stub(stage)) == fails
+
+
+@passes_arguments
+@pytest.mark.parametrize(("value", "fails"), [("{{ ds }}", True), ("{{ .Name }}", False)])
+def test_jinja_in_an_argument_fails_the_stub(stage, value, fails):
+    """The program would get that text."""
+    stage.api.arg_bindings = [{"name": "day", "kind": "literal", "value": value}]
+    assert ("@task.runtime" in run_stub(stage, config.SCHEMA_WITH_ARGUMENTS)) == fails
+
+
+@pytest.mark.parametrize(
+    ("value", "is_jinja"),
+    [
+        ("{{ds}}", True),
+        ({"paths": ["/data/{{ params.day | lower }}"]}, True),
+        ("{% if params.full %}all{% endif %}", True),
+        ("{{ 'a' ~ ds }}", True),
+        ("{{ dag_run.conf.get('a', {}) }}", True),
+        ("{{ .Name }} on {{ ds }}", True),
+        ("{{.Name}}", False),
+        ("{{ range $i, $item := .Items }}{{ $item }}{{ else }}none{{ end }}", False),
+        ('{{ if .Paid }}{{ printf "%d" .Total }}{{- end }}', False),
+        ('{"a": {"b": 1}}', False),
+        ("{{1,2},{3,4}}", False),
+        ("LIKE '{%'", False),
+    ],
+)
+def test_jinja_is_told_from_other_braces(value, is_jinja):
+    """Go templates, JSON and SQL have them too."""
+    assert limits.has_jinja(value) == is_jinja
+
+
+@passes_arguments
+@pytest.mark.parametrize("results", [[10, 20], [10]])
+def test_a_stub_after_a_loop_gets_all_iterations(stage, results):
+    """Airflow refuses to choose one of them."""
+    refusal = "A loop producer requires an explicit scope or a consumer inside the loop"
+    stage.api.refuse["/number/return_value"] = (400, {"message": refusal})
+    stage.api.mapped_xcoms = results
+    stage.api.arg_bindings = [{"name": "numbers", "kind": "xcom", "task_id": "number"}]
+    result = stage.script(
+        """
+        set_xcom(ask("GetXCom", dag_id="d", run_id="r", task_id="number", key="return_value")[0]["value"])
+        succeed()
+        """,
+        schema=config.SCHEMA_WITH_ARGUMENTS,
+    )
+    assert result.api.xcoms == {"return_value": results}
