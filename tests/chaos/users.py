@@ -111,7 +111,7 @@ class Users:
         if scenario == CALLBACK:
             body = {"status": option, "payload": data}
             return self.call(
-                user, "POST", f"{path}/callbacks/ask", json=body, headers={"Idempotency-Key": "k"}
+                "admin", "POST", f"{path}/callbacks/ask", json=body, headers={"Idempotency-Key": "k"}
             )
         if self.choices.random() < 0.5:
             return self.call(user, "POST", f"{path}/answer/ask", json={"options": [option], "data": data})

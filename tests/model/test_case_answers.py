@@ -179,7 +179,7 @@ def test_lists_agree_with_the_answer_endpoint(airflow):
 def callback(run):
     body, headers = {"status": "success", "payload": {"id": 7}}, {"Idempotency-Key": "job-7"}
     response = run.airflow.call(
-        "ada", "POST", f"{run.handoff_path}/callbacks/ask", json=body, headers=headers
+        "olaf", "POST", f"{run.handoff_path}/callbacks/ask", json=body, headers=headers
     )
     assert response.status_code == 200, response.text
 
@@ -215,7 +215,7 @@ def test_early_and_expected_callbacks_have_the_same_limits(airflow, is_waiting, 
     if is_waiting:
         run.advance()
     response = airflow.call(
-        "ada", "POST", f"{run.handoff_path}/callbacks/ask", content=f'{{"payload":{payload}}}'
+        "olaf", "POST", f"{run.handoff_path}/callbacks/ask", content=f'{{"payload":{payload}}}'
     )
     run.advance()
     assert (response.status_code, run.state()) == (status, "success" if status == 200 else "pending")

@@ -189,7 +189,7 @@ def test_vote_counts_after_a_retry(airflow):
 def test_callback_has_its_status_and_hash_but_no_payload(airflow):
     run, body = Run(airflow, CALLBACK, retries=0), b'{"status":"fatal","payload":{"id":"secret-9"}}'
     run.advance()
-    assert airflow.call("ada", "POST", f"{run.handoff_path}/callbacks/ask", content=body).is_success
+    assert airflow.call("olaf", "POST", f"{run.handoff_path}/callbacks/ask", content=body).is_success
     run.advance()
     (entry,) = read_entries(run)
     values = {"status": "fatal", "payload_recorded": False, "body_sha256": hashlib.sha256(body).hexdigest()}

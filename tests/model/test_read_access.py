@@ -89,8 +89,8 @@ READS = [
     Read("/history/export", "dag={dag_id}", DECIDED, AUDITORS),
     Read("/out-of-office", "", "<form", APPROVERS | {"foreign_approver"}),
 ]
-#: Two redirects, and the routes that a token authorizes instead of a role.
-ROUTES_WITHOUT_ROLES = {"/", "/to/{packed}", "/link", "/link/file"}
+#: Three redirects, and the routes that a token authorizes instead of a role.
+ROUTES_WITHOUT_ROLES = {"/", "/to/{packed}", "/leave", "/link", "/link/file"}
 
 
 def build_requests():

@@ -116,7 +116,9 @@ def test_edited_early_callback_does_not_count(airflow):
     edited = variable["value"].replace('"quantity": 42', '"quantity": 4200')
     run.ok("olaf", "PATCH", f"/api/v2/variables/{variable['key']}", key=variable["key"], value=edited)
     run.advance()
-    assert run.state() == "pending"
+    assert run.state() == "failed"
+    run.clear()
+    run.advance()
     assert not run.answer("ada", quantity=42).json()["held"]
     run.advance()
     assert run.received == [{"quantity": 42}]

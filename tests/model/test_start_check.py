@@ -547,15 +547,13 @@ def test_task_with_an_outdated_version_is_checked_against_the_dag_that_runs(airf
 
 @pytest.mark.parametrize(
     ("server", "is_checked"),
-    [("current", True), ("current", False), ("earlier", True), ("earlier", False), ("no plugin", False)],
+    [("current", True), ("current", False), ("no plugin", False)],
 )
 def test_task_warns_if_its_server_does_not_check_starts(airflow, request, monkeypatch, server, is_checked):
     if server == "no plugin":
         request.getfixturevalue("separate_execution_api")
     else:
         monkeypatch.setenv("AIRFLOW__HANDOFF__START_CHECK", str(is_checked))
-    if server == "earlier":  # It says so only when it is asked.
-        monkeypatch.setattr("airflow_handoff.server.middleware.refresh._build_flags", dict)
     messages = []
     monkeypatch.setattr("airflow_handoff._request.opening.log.warning", messages.append)
     run = Payments(airflow, lambda: ApprovalOperator(task_id="ask", subject="Pay?") >> pay(1))

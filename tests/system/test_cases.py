@@ -71,7 +71,7 @@ class Case(Run):
 
     def callback(self):
         """Send the same callback each time."""
-        self.call("ada", "POST", f"{self.route}/callbacks/ask", headers={"Idempotency-Key": "7"}, payload=7)
+        self.call("olaf", "POST", f"{self.route}/callbacks/ask", headers={"Idempotency-Key": "7"}, payload=7)
 
     def lines(self):
         """Return what the Dag's notifier has written."""
@@ -304,7 +304,7 @@ def test_without_the_plugin_on_the_execution_api(cluster):
     run = Case(cluster, "python_early_callback", "R")
     cluster.pause_all([run.dag_id])
     run.start()
-    run.call("ada", "POST", f"{run.route}/callbacks/ask", (202, 200), payload="deleted")
+    run.call("olaf", "POST", f"{run.route}/callbacks/ask", (202, 200), payload="deleted")
     run.call("admin", "PATCH", run.api, state="failed")
     run.call("admin", "DELETE", run.api)
     run.start()

@@ -50,8 +50,9 @@ class Run:
     def answer(self, user, option="Approve", **body):
         """Wait for the request, answer it and return the HTTP status."""
         self.wait()
-        post = self.airflow.client(user).post
-        if self.key[0] == "safety_callback":
+        is_callback = self.key[0] == "safety_callback"
+        post = self.airflow.client("admin" if is_callback else user).post
+        if is_callback:
             return post(f"{self.path}/callbacks/ask", json={}, headers={"Idempotency-Key": "k"}).status_code
         return post(f"{self.path}/answer/ask", json={"options": [option], **body}).status_code
 
