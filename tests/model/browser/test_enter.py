@@ -108,7 +108,7 @@ def test_enter_in_the_inbox_sends_no_bulk_answer(airflow, site, browser, scripts
     tab = Tab(browser, site, f"/handoff/inbox?dag={run.dag_id}")
     tab.click("[name=request]")
     browser.run("document.querySelector('[name=option]').value = 'Approve'")
-    assert press_enter_everywhere(browser, "#bulk") == {"checkbox", "select-one", "text"}
+    assert press_enter_everywhere(browser, "form:has(.batch)") == {"checkbox", "select-one", "text"}
     tab.submit(".batch button")
     assert "1 answered with Approve" in browser.text()
 
