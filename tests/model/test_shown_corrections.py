@@ -258,3 +258,26 @@ def test_a_row_of_an_earlier_round_is_named_as_the_page_showed_it(airflow):
     assert run.send("bob", "Reject").is_success
     text = open_in_english(run, "ada").text
     assert (text.count("Jan 29, 2027 / Bern"), "2027-01-29" in text) == (2, False)
+
+
+def test_corrections_of_earlier_rounds_are_in_the_diff_if_the_draft_has_them(airflow):
+    def revise(context, comment, review):
+        first, second, third = review.result["rows"]
+        return Question(result=review.result | {"rows": [first, second, third | {"amount": Decimal("7.00")}]})
+
+    options = {"row_key": "rows.number", "edit": ["title", "rows.amount"], "required_approvals": 2}
+    run = Review(airflow, {"title": "January", "rows": ROWS}, revise=revise, **options)
+    run.approve("ada", title="Q1", row_changes={row["number"]: {"amount": "5.00"} for row in ROWS})
+    assert run.send("bob", "Reject", comment="Once more").is_success
+    text = run.open("cleo").text.partition("Timeline")[0]
+    corrected = [
+        f"Ada Example corrected {name} in round 1." in text for name in ("Title", "N1, Amount", "N3, Amount")
+    ]
+    assert (corrected, text.count("Once more")) == ([True, True, False], 1)
+    run.approve("ada", row_changes={"N2": {"amount": "6.00"}})
+    run.approve("bob")
+    assert run.xcom("diff") == {
+        "title": {"before": "January", "after": "Q1"},
+        "N1": {"amount": {"before": "100.50", "after": "5.00"}},
+        "N2": {"amount": {"before": "200.50", "after": "6.00"}},
+    }

@@ -17,8 +17,8 @@ from airflow_handoff._results.keys import get_keys_by_name
 from airflow_handoff._results.options import ResultOptions
 from airflow_handoff._results.pending import PendingResult, Release
 from airflow_handoff._results.proposal import Proposal
+from airflow_handoff._results.round_record import RoundRecord
 from airflow_handoff._results.table import BEFORE_LABEL, RESULT_LABEL, ResultTable
-from airflow_handoff._results.table_release import PatchedTable
 from airflow_handoff._results.values import is_frame, to_jsonable
 from airflow_handoff._schema import keys
 from airflow_handoff._schema.envelopes import strip_envelopes
@@ -36,7 +36,8 @@ from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
 from airflow_handoff.hitl.tables import authors
 from airflow_handoff.hitl.tables.correction import Correction
 from airflow_handoff.hitl.tables.earlier_rounds import list_earlier_exclusions
-from airflow_handoff.hitl.tables.review import Patch, TableReview
+from airflow_handoff.hitl.tables.review import TableReview
+from airflow_handoff.hitl.vote_rounds import list_current_votes
 
 if TYPE_CHECKING:
     from airflow_handoff._request.runner import RequestRunner
@@ -320,11 +321,18 @@ class HeldResult:
 
     def publish_release(self, state: RequestState, answer: Answer, release: Release) -> Any:
         """Push the corrections and the excluded rows, and return the task's return value."""
+        record = self._read_round_record(state)
+        diff = dict(release.diff)
+        if record.fields or record.rows:
+            diff = record.add_release(release, excluded={}).build_diff(
+                state.table.field if state.table else None
+            )
         if self.fields or state.table:
-            corrected_names = abbreviate_names(list(release.diff), limit=20)
+            corrected_names = abbreviate_names(list(diff), limit=20)
             self.runner.log.info("The reviewer corrected %s.", corrected_names or "nothing")
-            self._push_output(keys.DIFF, dict(release.diff), release.result)
-        excluded_rows = self._list_earlier_excluded_rows(state, release)
+            self._push_output(keys.DIFF, diff, release.result)
+        exclusions = list_earlier_exclusions(state, release.table.review if release.table else None)
+        excluded_rows = [record.excluded[row.key] for row in exclusions if row.key in record.excluded]
         if release.table is not None:
             corrections = authors.list_released_corrections(state, release.table.review, answer)
             excluded_rows += release.table.describe_excluded_rows(_map_excluding_users(corrections)).values()
@@ -334,29 +342,25 @@ class HeldResult:
             self._push_output(keys.XCom.VOTES, self.read_stored_result(keys.XCom.VOTES), release.result)
         return prepare_for_xcom(release.result)
 
-    def keep_excluded_rows(self, state: RequestState) -> None:
-        """Store the rows that are excluded at the end of a round, because the next draft may lack them.
+    def record_round(self, state: RequestState, edits: Mapping[str, Any]) -> None:
+        """Store the exclusions and corrections of a round that ends, with the *edits* that ``revise`` gets.
 
         :raises ResultChanged: If the stored result is not the one that was shown.
         """
-        patch = Patch.from_form_values(get_default_values(state.question.form))
-        if state.table is None or not patch.excluded:
+        is_changed = edits or any(vote.changed for vote in list_current_votes(state))
+        if not (is_changed and (self.fields or state.table)):
             return
-        pending = self._load_pending_result(state)
-        if pending.table is None or pending.review is None:
-            return
-        users = _map_excluding_users(authors.list_table_corrections(state, pending.review))
-        rows = PatchedTable(pending.table, pending.review, patch).describe_excluded_rows(users)
-        pairs = [[key, row] for key, row in (self._read_earlier_exclusions() | rows).items()]
-        self._ti.xcom_push(key=keys.XCom.EARLIER_EXCLUSIONS, value=prepare_for_xcom(pairs))
+        release = self._compute_release(state, edits)
+        excluded = {}
+        if release.table is not None:
+            users = _map_excluding_users(authors.list_table_corrections(state, release.table.review))
+            excluded = release.table.describe_excluded_rows(users)
+        record = self._read_round_record(state).add_release(release, excluded)
+        self._ti.xcom_push(key=keys.XCom.ROUND_RECORD, value=prepare_for_xcom(record.to_xcom()))
 
-    def _read_earlier_exclusions(self) -> dict[str, dict[str, Any]]:
-        return dict(self.read_stored_result(keys.XCom.EARLIER_EXCLUSIONS) or ())
-
-    def _list_earlier_excluded_rows(self, state: RequestState, release: Release) -> list[dict[str, Any]]:
-        exclusions = list_earlier_exclusions(state, release.table.review if release.table else None)
-        rows = self._read_earlier_exclusions() if exclusions else {}
-        return [rows[exclusion.key] for exclusion in exclusions if exclusion.key in rows]
+    def _read_round_record(self, state: RequestState) -> RoundRecord:
+        has_record = state.round > 1 and any(vote.changed for vote in state.earlier)
+        return RoundRecord.from_xcom(self.read_stored_result(keys.XCom.ROUND_RECORD) if has_record else None)
 
     def _push_output(self, key: str, value: object, result: object) -> None:
         if key in get_keys_by_name(result):

@@ -73,6 +73,7 @@ class Reviser:
             comments = list_comments(state, verdict.votes)
             review = Review(result, state.question.filled_in(edits), comments, self._bind_arguments())
             verdict = _record_passed_edits(state, verdict, edits)
+        self._record_round(state, edits)
         shown_result = state.result.value if state.result else None
         masked_body = secrets.redact_in_task(get_description(state))
         state = transitions.record_previous_draft(state, masked_body, shown_result)
@@ -160,6 +161,9 @@ class Reviser:
         """Return the result for ``revise``, and the edits that it has."""
         return None, edits
 
+    def _record_round(self, state: RequestState, edits: Fields) -> None:
+        """Keep what approvers have changed in the result."""
+
     def _bind_arguments(self) -> Fields:
         """Return the arguments of the task's function by name."""
         return {}
@@ -232,7 +236,6 @@ class ResultReviser(Reviser):
             state = self._held_result.store_corrections(state, get_default_values(state.question.form))
         for secret in self._held_result.recover_secrets(state):
             secrets.mask_in_logs(secret)
-        self._held_result.keep_excluded_rows(state)
         return super().start_next_round(state, verdict)
 
     def _call_revise(self, state: RequestState, comment: str | None, review: Review | None) -> object:
@@ -276,6 +279,9 @@ class ResultReviser(Reviser):
             else:
                 valid_edits[name] = value
         return self._held_result.compute_result(state, valid_edits), valid_edits
+
+    def _record_round(self, state: RequestState, edits: Fields) -> None:
+        self._held_result.record_round(state, edits)
 
     def _bind_arguments(self) -> Fields:
         return bind_arguments(self._runner.task, self._runner.context)

@@ -68,8 +68,8 @@ class XCom:
     PENDING_RESULT = "handoff_result"
     #: The rows that the pending result replaces.
     BEFORE = "handoff_before"
-    #: The rows that were excluded when a round ended, as pairs of a row's key and its item of ``excluded``.
-    EARLIER_EXCLUSIONS = "handoff_earlier_exclusions"
+    #: The exclusions and corrections of the rounds that have ended.
+    ROUND_RECORD = "handoff_round_record"
     #: A prefix, followed by the SHA-256 of a table or an attachment. See :func:`build_file_part_key`.
     FILE = "handoff_file_"
     VOTES = "votes"
@@ -133,7 +133,7 @@ _BACKEND_XCOM_KEYS = (
     XCom.OUTCOME,
     XCom.PENDING_RESULT,
     XCom.BEFORE,
-    XCom.EARLIER_EXCLUSIONS,
+    XCom.ROUND_RECORD,
     XCom.VOTES,
     XCom.INVALID_ANSWERS,
     XCom.SKIP_VOTES,

@@ -50,6 +50,7 @@ _CONCURRENCY = 8
 _MAX_REASON_CHARS = 240
 #: The number of failed requests listed in the summary, which has to fit in a URL.
 _MAX_LISTED_FAILURES = 20
+_LACKS_COMMENT = "requires a comment. It is still selected, so type one and apply the answer again."
 
 
 class AnswerResult(NamedTuple):
@@ -59,6 +60,7 @@ class AnswerResult(NamedTuple):
     :param page_url: The URL of a request that must be reviewed individually.
     :param is_delayed: Whether the answer must be sent again.
     :param is_vote: Whether the answer is one of several that the request needs.
+    :param lacks_comment: Whether the same answer with a comment would be accepted.
     """
 
     is_saved: bool
@@ -66,6 +68,7 @@ class AnswerResult(NamedTuple):
     page_url: str = ""
     is_delayed: bool = False
     is_vote: bool = False
+    lacks_comment: bool = False
 
 
 class BatchSummary(NamedTuple):
@@ -138,8 +141,6 @@ def _find_review_reasons(
         requests.items(), read_descriptions(list(requests.values())), strict=True
     ):
         reasons[key] = description.find_review_reason(reader)
-        if not (reasons[key] or comment) and _requires_comment(request, option):
-            reasons[key] = "requires a comment"
         if reasons[key] or description.ending:
             continue
         # A list omits these facts, because they take several queries for each request.
@@ -148,6 +149,8 @@ def _find_review_reasons(
             has_earlier_values=stages.has_earlier_values(request, user),
         )
         reasons[key] = replace(description, circumstances=circumstances).find_review_reason(reader)
+        if not (reasons[key] or comment) and _requires_comment(request, option):
+            reasons[key] = _LACKS_COMMENT
     return reasons
 
 
@@ -269,9 +272,7 @@ async def answer_selected_requests(
             subject = request.record.row.subject if request and request.record.row else ""
             name = f"{subject} ({task_key})"
             if request and (review_reason := review_reasons[checkbox_value]):
-                return AnswerResult(
-                    is_saved=False, text=f"{name} {review_reason}", page_url=build_url(request)
-                )
+                return _build_skipped_result(name, review_reason, build_url(request))
             async with semaphore:
                 accepted_answer = await service.submit_answer(
                     task_key, build_submission(expected), airflow, waiting_since=started_at
@@ -286,6 +287,12 @@ async def answer_selected_requests(
 
     results = await asyncio.gather(*map(answer_request, checkbox_values))
     return dict(zip(checkbox_values, results, strict=True))
+
+
+def _build_skipped_result(name: str, reason: str, page_url: str) -> AnswerResult:
+    if reason == _LACKS_COMMENT:
+        return AnswerResult(is_saved=False, text=f"{name} {reason}", lacks_comment=True)
+    return AnswerResult(is_saved=False, text=f"{name} {reason}", page_url=page_url)
 
 
 def _build_saved_result(accepted_answer: AcceptedAnswer, option: str) -> AnswerResult:

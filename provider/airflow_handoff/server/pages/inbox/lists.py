@@ -314,8 +314,11 @@ async def answer_many(request: Request, user: User, airflow: Client) -> Response
     signed_summary = forms.sign_value(summary, _get_batch_audience(user))
     delayed_values = [checkbox_value for checkbox_value, result in results.items() if result.is_delayed]
     unsent = read_unsent_input(form_data) if summary.errors or summary.skipped else None
-    if unsent and not delayed_values:  # A comment is too long for the URL of a redirect.
-        return await run_in_threadpool(_render_list, request, user, query, results=summary, unsent=unsent)
+    selected = {checkbox_value for checkbox_value, result in results.items() if result.lacks_comment}
+    if (unsent or selected) and not delayed_values:  # These are too long for the URL of a redirect.
+        return await run_in_threadpool(
+            _render_list, request, user, query, results=summary, unsent=unsent, selected=selected
+        )
     if not delayed_values:
         return RedirectResponse(f"{url}&results={signed_summary}", 303)
     fields = [(name, form_data.get(name, "")) for name in ("mark", "option", "comment")]

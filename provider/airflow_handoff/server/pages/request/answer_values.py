@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 from airflow_handoff.compat import secrets
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import Formats, rendering, resolve_field_type
+from airflow_handoff.hitl.fields.containers import ListType
 from airflow_handoff.hitl.fields.numbers import format_row_count
 from airflow_handoff.hitl.masking import build_form_masker
 from airflow_handoff.hitl.presentation.text import truncate_at_word
@@ -60,6 +61,11 @@ def describe_values(
             text = "(empty)"
         elif isinstance(value, list) and isinstance(value[0], dict):
             text = format_row_count(len(value), formats)
+        elif isinstance(masked_values[name], list):
+            item_type = kind.item_type if isinstance(kind, ListType) else kind
+            text = ", ".join(
+                rendering.format_in_line(item_type, item, formats) for item in masked_values[name]
+            )
         else:
             text = rendering.format_in_line(kind, masked_values[name], formats)
         is_lone_text = label == "Value" and kind.control == "text" and form.keys() <= {name, COMMENT}

@@ -150,8 +150,16 @@ def build_page(
             request, page["status"], user, rows, grid.formats, is_counting=is_counting
         )
         page["timeline"] = corrections.name_timeline_rows(page["timeline"], grid.review, grid.formats)
-        page["comments"] = [entry for entry in page["timeline"] if entry.comment and not entry.is_invalid]
+        page["comments"] = _list_comments(page)
     return page
+
+
+def _list_comments(page: dict[str, Any]) -> list[timeline.TimelineEntry]:
+    """Return the comments to show above a table, except those that are shown with the new round."""
+    round_changes = page.get("round_changes")
+    shown = {(comment.by, comment.text) for comment in round_changes.comments} if round_changes else set()
+    comments = [entry for entry in page["timeline"] if entry.comment and not entry.is_invalid]
+    return [entry for entry in comments if (entry.user, entry.comment) not in shown]
 
 
 def _build_closed_input(page: dict[str, Any], form_data: forms.FormData) -> dict[str, Any]:

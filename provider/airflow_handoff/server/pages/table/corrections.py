@@ -4,22 +4,33 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from airflow_handoff.compat.masking import CHANGED_SUFFIX, MASK
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.masking import mask_correction
+from airflow_handoff.hitl.presentation.result import has_lone_text
 from airflow_handoff.hitl.presentation.text import reveal_invisible
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.tables import authors
 from airflow_handoff.hitl.tables.correction import Change
-from airflow_handoff.hitl.tables.earlier_rounds import list_earlier_exclusions
+from airflow_handoff.hitl.tables.earlier_rounds import list_earlier_corrections, list_earlier_exclusions
 from airflow_handoff.hitl.tables.review import Patch, TableReview
 from airflow_handoff.server.pages.request.timeline import TimelineEntry
 from airflow_handoff.server.pages.table.change_groups import ChangeGroup, group_changes
 from airflow_handoff.server.pages.table.index import PatchedRows
 from airflow_handoff.server.pages.unsent.form_input import FormInput
+
+
+class EarlierChange(NamedTuple):
+    """A line of ``_earlier_changes.html``."""
+
+    by: str | None
+    verb: str
+    name: str
+    round: int
+    reason: str = ""
 
 
 def describe_pending_corrections(user_input: FormInput, user: Respondent) -> dict[str, Any]:
@@ -55,24 +66,31 @@ def describe_pending_corrections(user_input: FormInput, user: Respondent) -> dic
             for correction in form_corrections
         ],
         "row_changes": groups,
-        "earlier_exclusions": _describe_earlier_exclusions(state, user_input.review, formats),
+        "earlier_changes": _describe_earlier_rounds(state, user_input.review, formats),
         "marked": {user_input.form.find_row_id(correction.path) for correction in form_corrections},
     }
 
 
-def _describe_earlier_exclusions(
+def _describe_earlier_rounds(
     state: RequestState, review: TableReview | None, formats: Formats
-) -> list[dict[str, Any]]:
-    if not (state.table and state.table.allow_exclude and review):
-        return []
-    return [
-        exclusion._asdict()
-        | {
-            "row_name": review.format_row_name(exclusion.key, formats),
-            "reason": reveal_invisible(exclusion.reason),
-        }
-        for exclusion in list_earlier_exclusions(state, review)
+) -> list[EarlierChange]:
+    """Describe the changes of earlier rounds that the next task gets too."""
+
+    def name_row(key: str) -> str:
+        return review.format_row_name(key, formats) if review else reveal_invisible(key)
+
+    changes = [
+        EarlierChange(row.by, "excluded", name_row(row.key), row.round, reveal_invisible(row.reason))
+        for row in list_earlier_exclusions(state, review)
     ]
+    for correction in list_earlier_corrections(state, review):
+        name = correction.label
+        if correction.key is not None:
+            name = f"{name_row(correction.key)}, {name}"
+        elif state.result and has_lone_text(state.result):
+            name = "the text"
+        changes.append(EarlierChange(correction.by, "corrected", name, correction.round))
+    return changes
 
 
 def name_timeline_rows(

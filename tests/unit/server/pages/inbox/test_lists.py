@@ -80,11 +80,19 @@ async def test_filters_orders_and_pages(api: Api, dag_id: str) -> None:
 
 
 async def batch(
-    api: Api, path: str, page: Response, option: str, ticked: Sequence[str], user: str = "admin"
+    api: Api,
+    path: str,
+    page: Response,
+    option: str,
+    ticked: Sequence[str],
+    user: str = "admin",
+    comment: str = "All fine",
 ) -> Response:
     """Send one answer to many from a page, and return the one that a browser goes on to."""
-    values = {**form_of(page), "request": ticked, "option": option, "comment": "All fine"}
+    values = {**form_of(page), "request": ticked, "option": option, "comment": comment}
     sent = await send(api, path, values, user=user)
+    if sent.status_code == 200:  # It gives the comment or the selection back.
+        return sent
     assert sent.status_code == 303, sent.text
     result = sent.headers["location"].partition(ROOT_PATH)[2]
     return await api.call("GET", result, user=user, cookie=True)
@@ -162,14 +170,14 @@ async def test_a_batch_excludes_requests_with_forms(api: Api, dag_id: str) -> No
     assert "Item: Chairs, EUR: 420" in page.text
     assert "<td>Chairs</td>" in page.text
     assert re.findall(r"Review individually: ([^<]*)", page.text) == [
-        *("has a form", "has a form", "requires a comment", "has a long description"),
+        *("has a form", "has a form", "has a long description"),
     ]
     ticked = re.findall(r'name="request" value="([^"]+)"', page.text)
     for option, left_out, taken in (
-        ("Reject", {"price", "corrected by two", "reason", "reason to reject", "long"}, 2),
-        ("Approve", {"price", "corrected by two", "reason", "long"}, 1),
+        ("Reject", {"price", "corrected by two", "long"}, 2),
+        ("Approve", {"price", "corrected by two", "long"}, 1),
     ):
-        sent = await batch(api, path, page, option, ticked)
+        sent = await batch(api, path, page, option, ticked, comment="")
         found = re.findall(r'<li><a href="([^"]*/answer\?[^"]*)">([^(]+) \([^)]*\) [^<]*</a></li>', sent.text)
         assert {name for _, name in found} == left_out
         assert f"{taken} answered with {option}" in sent.text
@@ -226,7 +234,7 @@ async def test_ineligible_requests_cannot_be_selected(api: Api, dag_id: str) -> 
         r'<td class="box"([^>]*)><input[^>]*aria-label="Select ([^"]+)"([^>]*)>(.*?)</td>', page
     )
     boxes = {name: (title, more, text) for title, name, more, text in found}
-    assert boxes["for alice"] == ("", "", "")
+    assert boxes["for alice"][:2] == ("", "")
     reasons = {
         "for bob": "You cannot answer this request. It is assigned to bob.",
         "not by alice": "Alice has triggered this run.",

@@ -99,7 +99,10 @@ async def answer_all(api, option, comment):
 @pytest.mark.parametrize(("rule", "option"), [("required_on_reject", "Reject"), ("required", "Approve")])
 async def test_a_bulk_answer_uses_its_comment(api, dag_id, rule, option):
     names = fill_queue(dag_id, 2, policy=Rules(comment=rule))
-    assert "requires a comment" in (await answer_all(api, option, " ")).text
+    page = (await answer_all(api, option, " ")).text
+    assert (page.count("It is still selected"), page.count('" checked')) == (2, 2)
+    assert f'value="{option}" selected' in page
+    assert "individually" not in page
     assert await subjects(api, dag_id) == names
     assert f"2 answered with {option}" in (await answer_all(api, option, "Over budget")).text
     for name in names:

@@ -29,3 +29,10 @@ def test_long_changes_do_not_displace_others():
     assert "Host: (empty)" in answer.line
     assert "Amount: 99000" in answer.line
     assert (answer.omitted_count, answer.shortened_count) == (0, 1)
+
+
+def test_a_list_is_written_as_its_items():
+    """Checkboxes have labels, not JSON."""
+    schema = {"type": "array", "items": {"enum": ["x", "y"]}}
+    form = {"tags": FormField("tags", schema, has_default=True, value=[])}
+    assert describe_values(form, {"tags": ["x", "y"]}, (), ENGLISH)[0].text == "Tags: x, y"
