@@ -60,6 +60,11 @@ func TestAFunctionWithoutArgumentsRefusesAValue(t *testing.T) {
 	expect(t, strings.Contains(fmt.Sprint(err), "takes no arguments, got dry_run"), true)
 }
 
+func TestAPlainFunctionThatIgnoresAValueFails(t *testing.T) {
+	err := callFunction(doNothing, NewTestContext(TestInputs{Arguments: object{"dry_run": true}}))
+	expect(t, strings.Contains(fmt.Sprint(err), "without its arguments (dry_run)"), true)
+}
+
 func TestParamsAreTextWithAFormat(t *testing.T) {
 	ctx := NewTestContext(TestInputs{})
 	ctx.dag = NewDag("test").Param("fee", Decimal("1.50")).Param("wait", time.Minute).Param("pause", time.Second)

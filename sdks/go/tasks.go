@@ -232,16 +232,15 @@ func callFunction(function Function, ctx *Context) (err error) {
 	parent := ctx.Context // the function may replace the field
 	result, err := function(ctx)
 	waitForPanics(maxPanicWait)
-	for _, name := range ctx.listLiteralArguments() {
-		if !ctx.bound {
-			Logger(sdkLogger).Warn("The task function ignores an argument. Register it with Typed.", "given", name)
-		}
-	}
 	if parent.Err() != nil {
 		return err
 	}
 	if err != nil {
 		return ctx.checkEarlyOutcome(err)
+	}
+	// Only now is it known whether a plain function calls one that takes the arguments.
+	if names := ctx.listLiteralArguments(); len(names) > 0 && !ctx.bound {
+		return Fail("The function has run without its arguments (" + strings.Join(names, ", ") + "). Register it with Typed.")
 	}
 	if err := ctx.checkReplayComplete(); err != nil {
 		return err

@@ -30,7 +30,7 @@ class Form:
         self._types: dict[str, type] = {}
         for name, value in params.items():
             is_expanded = isinstance(value, dict) and "schema" in value
-            field = {
+            field: dict[str, Any] = {
                 "value": None,
                 "description": None,
                 **(value if is_expanded else {"value": value, "schema": {}}),
