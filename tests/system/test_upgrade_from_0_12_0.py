@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import json
 
 import pytest
 
@@ -18,7 +19,12 @@ pytestmark = pytest.mark.journey
 def upgraded(tmp_path_factory):
     """Airflow with the current code on the recorded database. All Dags are paused."""
     folder = tmp_path_factory.mktemp("upgrade")
-    with database("0.12.0", folder) as url, build_stack(folder, url, FIXTURES / "v0_12_0/bundles") as stack:
+    bundles = FIXTURES / "v0_12_0/bundles"
+    # Programs did not get this variable during the recording, so it is what changes a question now.
+    arguments = {"bundles_root": str(bundles), "env": {"RECORDING": "1"}}
+    coordinator = {"classpath": "airflow_handoff.coordinators.PythonCoordinator", "kwargs": arguments}
+    env = {"AIRFLOW__SDK__COORDINATORS": json.dumps({"python": coordinator})}
+    with database("0.12.0", folder) as url, build_stack(folder, url, bundles, **env) as stack:
         yield stack
 
 
@@ -87,10 +93,10 @@ def test_unchanged_question_without_strict_takes_its_answer(upgraded, task_id, e
 
 @pytest.mark.parametrize(
     ("task_id", "expected"),
-    [("changed", ["Recorded", "Approve", 4200]), ("changed_program", ["Approve", 4200])],
+    [("changed", ["Recorded", "Approve", 4200]), ("changed_program", ["Approve", 42])],
 )
 def test_changed_question_without_strict_is_asked_again(upgraded, task_id, expected):
-    """It had shown 42 EUR."""
+    """It had shown another amount."""
     answer(upgraded, "lenient", task_id, "Reject")
     wait_for_question(upgraded, "lenient", task_id, "**Asked again.")
     answer(upgraded, "lenient", task_id, "Approve")
