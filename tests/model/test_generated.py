@@ -12,7 +12,7 @@ from tests.model.generated import endpoints, planner, plans, rules, search
 from tests.model.generated.actions import ACTIONS
 from tests.model.generated.channels import CHANNELS
 
-SEED = 140
+SEED = 143
 SELECTION = list(itertools.islice(search.plans_for(SEED, short=True), planner.ROUND))
 #: CI runs the smallest Dag of each of these shapes. ``tests/unit/guards`` has the rules of all shapes.
 SHAPES_IN_CI = ("chain", "branch", "summary", "mapped", "threshold")
