@@ -3,7 +3,7 @@
 #
 # runs:        The questions of each run of the function. One question is answered between two runs. A question is its
 #              body, or a mapping. The subject defaults to "Pay?", and the options to Approve and Reject. Each has a
-#              form with one value, and Approve as its default.
+#              form with one value and its description, and Approve as its default. The user ada answers.
 # strict:      Not set by default, which is the same as true.
 # catches:     Whether the function ignores errors and continues with the next question.
 # times_out:   Whether timeouts give the answers, instead of a user.
@@ -70,6 +70,21 @@ options-change-allowed:
   waits: null
   asked_again: 0
   ask: {used: [], waits: A, asked_again: 1}
+description-of-a-field-changes:
+  <<: *value
+  runs: [[{body: A, description: Invoice 1}], [{body: A, description: Invoice 2}]]
+assignee-is-replaced:
+  <<: *value
+  runs: [[{body: A, users: [ada]}], [{body: A, users: [cleo]}]]
+question-gets-an-assignee:
+  <<: *value
+  runs: [[A], [{body: A, users: [cleo]}]]
+another-assignee-is-replaced:
+  runs: [[{body: A, users: [ada, bob]}], [{body: A, users: [ada, cleo]}]]
+  used: [A]
+assignee-of-a-delegate-stays:
+  runs: [[{body: A, users: [bob]}], [{body: A, users: [bob, cleo]}]]
+  used: [A]
 amount-of-one-option-changes:
   runs: [[{body: 42 EUR, options: [Approve]}], [{body: 4200 EUR, options: [Approve]}]]
   used: []

@@ -16,12 +16,11 @@ type Field struct {
 // form is the form of a question.
 type form struct {
 	fields  object // as Airflow stores them
-	shown   object // the initial values, as users see them
 	initial object // the initial values, with their Python types
 }
 
 func buildForm(params map[string]any) (form, error) {
-	built := form{object{}, object{}, object{}}
+	built := form{object{}, object{}}
 	for name, value := range params {
 		field := Field{Value: value}
 		switch value := value.(type) {
@@ -36,7 +35,6 @@ func buildForm(params map[string]any) (form, error) {
 		}
 		built.initial[name] = plain.([]any)[0]
 		text, schema := describeField(built.initial[name], plain.([]any)[1].(object))
-		built.shown[name] = text
 		var description any
 		if field.Description != "" {
 			description = field.Description

@@ -70,7 +70,7 @@ func (c *Context) askQuestion(question Question, isOnlyQuestion bool) (Answer, e
 	if err != nil {
 		return Answer{}, err
 	}
-	asked := describeCall(question, form.shown, isOnlyQuestion)
+	asked := describeCall(question, form.fields, isOnlyQuestion)
 	if index := c.advance(asked); index < len(c.answers) {
 		change := c.findRefusedChange(index, asked)
 		if change == "" {

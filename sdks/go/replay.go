@@ -44,7 +44,8 @@ type content struct {
 	Digest     string   `json:"digest,omitempty"`
 	Options    []string `json:"options,omitempty"`
 	Fields     []string `json:"fields,omitempty"`
-	Values     string   `json:"values,omitempty"` // the digest of the form's initial values
+	Values     string   `json:"values,omitempty"` // the digest of the form, with its initial values
+	Assignees  []string `json:"assignees,omitempty"`
 	Strict     bool     `json:"strict,omitempty"`
 	AskedAgain bool     `json:"asked_again,omitempty"`
 	Twins      []int    `json:"twins,omitempty"` // the earlier questions that showed the same when this one was asked
@@ -147,24 +148,27 @@ func (a answerRecord) isFromUser() bool {
 	return a.event["error"] == nil && a.event["timedout"] != true
 }
 
-// describeCall returns what a question shows. values has the initial values of its form.
-func describeCall(question Question, values object, isOnlyQuestion bool) call {
+// describeCall returns what a question shows. form has its fields as Airflow stores them.
+func describeCall(question Question, form object, isOnlyQuestion bool) call {
 	hash := sha256.New()
 	for _, part := range append([]string{question.Subject, question.Body}, question.Options...) {
 		fmt.Fprintf(hash, "%d:%s", len(part), part)
 	}
 	var fields []string
-	for name := range values {
+	for name := range form {
 		fields = append(fields, name)
 	}
 	slices.Sort(fields)
-	valuesText, _ := json.Marshal(values) // it sorts the keys of maps
+	valuesText, _ := json.Marshal(form) // it sorts the keys of maps
 	shown := content{
 		Digest:  fmt.Sprintf("v1:%x", hash.Sum(nil)), // the same as in the other SDKs
 		Options: question.Options,
 		Fields:  fields,
 		Values:  fmt.Sprintf("%x", sha256.Sum256(valuesText)),
 		Strict:  question.Strict || !question.AllowChanges,
+	}
+	for _, user := range question.AssignedUsers {
+		shown.Assignees = append(shown.Assignees, user.ID)
 	}
 	return call{question.Subject, shown, isOnlyQuestion}
 }
@@ -181,9 +185,20 @@ func (a answerRecord) describeChange(asked call) string {
 	case a.Digest != asked.Digest:
 		return "its body differs"
 	case a.Values != "" && a.Values != asked.Values:
-		return "the initial values of its form differ"
+		return "its form or its initial values differ"
 	}
 	return ""
+}
+
+// hasLostAssignment reports whether the assignees have changed, so that the user who has answered may not be one.
+func (a answerRecord) hasLostAssignment(asked call) bool {
+	if len(asked.Assignees) == 0 || !a.isFromUser() || a.Values == "" {
+		return false
+	}
+	isRemoved := func(id string) bool { return !slices.Contains(asked.Assignees, id) }
+	user, _ := a.event["responded_by_user"].(object)
+	id, _ := user["id"].(string)
+	return isRemoved(id) && (len(a.Assignees) == 0 || slices.ContainsFunc(a.Assignees, isRemoved)) // A delegate is not listed.
 }
 
 // advance passes over the questions with one option that are no longer asked, and returns the index of the answer
@@ -236,6 +251,9 @@ func dropDigits(subject string) string {
 func (r *replay) findRefusedChange(index int, asked call) string {
 	answer := r.readRecord(index)
 	change := answer.describeChange(asked)
+	if change == "" && asked.Strict && answer.hasLostAssignment(asked) {
+		return "it has other assignees"
+	}
 	if change == "" {
 		return ""
 	}

@@ -165,22 +165,41 @@ def _get_values_by_input_key(value: object) -> Mapping[str, Any]:
 
 def hash_public_values(params: Mapping[str, Any]) -> str:
     """Return the digest of a form's initial values. Secrets are left out, because it could reveal them."""
-    return hash_value(_get_public_values(params), str)
+    return hash_value(secrets.redact_in_task(_get_shown_values(params)), str)
 
 
 def hash_passed_values(form: object, params: Mapping[str, Any]) -> str:
-    """Like :func:`hash_public_values`, without the defaults of the models in *form*."""
-    return hash_value(_drop_model_defaults(form, _get_public_values(params)), str)
+    """Return the digest of the values that a form shows, without the defaults of the models in *form*."""
+    return hash_value(_drop_model_defaults(form, _get_shown_values(params)), str)
 
 
-def _get_public_values(params: Mapping[str, Any]) -> Any:
+def hash_field_definitions(params: Mapping[str, Any]) -> str:
+    """Return the digest of the descriptions and the schemas of a form's fields."""
+    definitions = {
+        name: [param.description, _drop_volatile_parts(param.schema)]
+        for name, param in params.items()
+        if isinstance(param, Param)
+    }
+    return hash_value(definitions, str)
+
+
+def _drop_volatile_parts(schema: Any) -> Any:
+    """Leave out the defaults of nested models, and the order of choices, which may come from a set."""
+    if isinstance(schema, Mapping):
+        return {key: _drop_volatile_parts(item) for key, item in schema.items() if key != "default"}
+    if isinstance(schema, list | tuple):
+        return sorted(map(_drop_volatile_parts, schema), key=str)
+    return schema
+
+
+def _get_shown_values(params: Mapping[str, Any]) -> Any:
     values = {}
     for name, param in params.items():
         if not isinstance(param, Param):
             values[name] = param
         elif has_default(param):
             values[name] = mask_passwords(param.value, param.schema)
-    return secrets.redact_in_task(values)
+    return values
 
 
 def _drop_model_defaults(value: Any, json_value: Any) -> Any:

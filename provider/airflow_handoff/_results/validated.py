@@ -6,6 +6,7 @@ import contextlib
 import functools
 import json
 import math
+import re
 import unicodedata
 from collections.abc import Callable
 from datetime import datetime, time, timedelta
@@ -23,6 +24,9 @@ NOTHING: Any = object()
 _SECRET = "**********"  # noqa: S105
 #: The first letters of the Unicode categories of punctuation, spaces and control characters.
 _IGNORED_CATEGORIES = "PZC"
+#: This punctuation belongs to a number.
+_DECIMAL_MARK = re.compile(r"(?<=\d)[.,](?=\d)")
+_MINUS_SIGN = re.compile(r"(?<!\S)-(?=\d)")
 _MAX_VALUE_CHARS = 200
 
 
@@ -120,6 +124,7 @@ def _build_adapter(annotation: Any) -> TypeAdapter[Any]:
 
 def _strip_notation(value: object) -> str:
     text = unicodedata.normalize("NFKC", "" if value is None else str(value)).casefold()
+    text = _DECIMAL_MARK.sub("<point>", _MINUS_SIGN.sub("<minus>", text))
     return "".join(char for char in text if unicodedata.category(char)[0] not in _IGNORED_CATEGORIES)
 
 

@@ -32,6 +32,10 @@ class QuestionRecord(TypedDict, total=False):
     values_digest: str
     #: The digest of those that the call passes itself. Only a call without a name has it, since 0.13.
     passed_digest: str
+    #: The digest of the descriptions and schemas of its fields, if it has any, since 0.13.
+    form_digest: str
+    #: The IDs of the users, and the roles and groups, that the call assigns, since 0.13.
+    assignees: list[str]
     #: The digests of the names of the ``once`` calls around it, outermost first, if there are any.
     once_names: list[str]
     #: Present only if a replay has given the answer to a call that did not match exactly.
@@ -146,11 +150,13 @@ def describe_identity_change(recorded: QuestionRecord, current: QuestionRecord) 
 
 
 def describe_content_change(recorded: QuestionRecord, current: QuestionRecord) -> str | None:
-    """Describe a change of the text, the passed values or the ``once`` around it, as far as recorded."""
+    """Describe a change of the text, the form or the ``once`` around it, as far as recorded."""
     if not _is_in_same_once(recorded, current):
         return f"{recorded['name']!r} was asked inside a once() with another name."
     if recorded.get("digest") in (None, current["digest"]):
-        if _has_same_passed_values(recorded, current):
+        if not _agrees(recorded, current, "form_digest"):
+            return f"the form of {current['subject']!r} has other descriptions, choices or limits."
+        if _agrees(recorded, current, "passed_digest"):
             return None
         return f"the form of {current['subject']!r} has other initial values than those that were shown."
     if recorded["subject"] != current["subject"]:
@@ -158,10 +164,21 @@ def describe_content_change(recorded: QuestionRecord, current: QuestionRecord) -
     return f"the body of {current['subject']!r} is not the one that was shown."
 
 
-def _has_same_passed_values(recorded: QuestionRecord, current: QuestionRecord) -> bool:
-    if "passed_digest" not in recorded or "passed_digest" not in current:
-        return True
-    return recorded["passed_digest"] == current["passed_digest"]
+def _agrees(recorded: QuestionRecord, current: QuestionRecord, *keys: str) -> bool:
+    """Return whether two records are equal in those of *keys* that both have."""
+    return all(recorded.get(key) == current.get(key) for key in keys if key in recorded and key in current)
+
+
+def _describe_lost_assignment(recorded: QuestionRecord, current: QuestionRecord) -> str | None:
+    """Describe a change of the assignees after which the user who has answered may not be one."""
+    if "assignees" not in recorded or not is_answered_by_user(recorded):
+        return None
+    before, now = set(recorded["assignees"]), set(current["assignees"])
+    user = (recorded["answer"] or {})["respondent"]
+    # A delegate or a member of a role is not listed.
+    if before == now or (before and before <= now) or now & {user["id"], user["name"]}:
+        return None
+    return f"{current['subject']!r} is now assigned to other users than {user['name']}."
 
 
 def _is_in_same_once(recorded: QuestionRecord, current: QuestionRecord) -> bool:
@@ -185,7 +202,9 @@ def hash_name(name: str) -> str:
 
 def shows_same_content(recorded: QuestionRecord, current: QuestionRecord) -> bool:
     """Return whether two questions have the same name, text and passed values, inside the same ``once``."""
-    if not _is_in_same_once(recorded, current) or not _has_same_passed_values(recorded, current):
+    if not _is_in_same_once(recorded, current) or not _agrees(
+        recorded, current, "passed_digest", "form_digest"
+    ):
         return False
     return (recorded["name"], recorded.get("digest")) == (current["name"], current.get("digest"))
 
@@ -215,7 +234,10 @@ def find_refused_change(
                     f"it now equals question {other_position}, {current['subject']!r}, which would get the "
                     "wrong answer. If they differ only in a count or a time, give each its own name."
                 )
-    return describe_identity_change(recorded, current) or (content_change if is_strict else None)
+    identity_change = describe_identity_change(recorded, current)
+    if identity_change or not is_strict:
+        return identity_change
+    return content_change or _describe_lost_assignment(recorded, current)
 
 
 def _has_swapped_values(

@@ -14,6 +14,7 @@ from typing import Any, NoReturn
 
 from pydantic import BaseModel
 
+from airflow_handoff._request import assignees
 from airflow_handoff._request.call_recovery import UnusedReplies
 from airflow_handoff._request.once import OnceResult, run_once
 from airflow_handoff._request.runner import RequestRunner
@@ -27,7 +28,7 @@ from airflow_handoff.compat.errors import AirflowFailException
 from airflow_handoff.compat.suspension import update_resume_kwargs
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import replay
-from airflow_handoff.hitl.question import Answer
+from airflow_handoff.hitl.question import Answer, Respondent
 from airflow_handoff.hitl.recovered_calls import EqualCallsMoved
 from airflow_handoff.hitl.recovery import Call
 from airflow_handoff.hitl.replay import Progress, QuestionRecord
@@ -395,8 +396,15 @@ class Conversation:
 
 def _build_record(name: str | None, question: Question, params: Mapping[str, Any]) -> QuestionRecord:
     record = replay.build_record(name, question.subject, question.body, question.options, params)
+    users = (
+        assignees.parse_references(question.assigned_users, "assigned_users")
+        if question.assigned_users
+        else ()
+    )
+    record["assignees"] = [user.id if isinstance(user, Respondent) else str(user) for user in users]
     if params:
         record["values_digest"] = form_secrets.hash_public_values(params)
+        record["form_digest"] = form_secrets.hash_field_definitions(params)
     if params and name is None and not hints.is_model(question.form):
         record["passed_digest"] = form_secrets.hash_passed_values(question.form, params)
     if once_names := _ONCE_NAMES.get():

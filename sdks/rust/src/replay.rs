@@ -37,8 +37,9 @@ struct Content {
     digest: String,
     options: Vec<String>,
     fields: Vec<String>,
-    /// The digest of the form's initial values.
+    /// The digest of the form, with its initial values.
     values: String,
+    assignees: Vec<String>,
     strict: bool,
     asked_again: bool,
     /// The earlier questions that showed the same when this one was asked, numbered from 1.
@@ -56,14 +57,14 @@ pub(crate) struct Call {
 impl Call {
     pub(crate) fn new(question: &CreateHITLDetailPayload, comparison: Comparison) -> Call {
         let fields = question.params.iter().flatten();
-        let values = fields.clone().map(|(name, field)| {
-            (Value::from(name.as_str()), sort_keys(field.get("value").cloned().unwrap_or_default()))
-        });
+        let values =
+            fields.clone().map(|(name, field)| (Value::from(name.as_str()), sort_keys(field.clone())));
         let content = Content {
             digest: compute_digest(question),
             options: question.options.clone(),
             fields: fields.map(|(name, _)| name.clone()).collect(),
             values: format!("{:x}", Sha256::digest(Value::Map(values.collect()).to_string())),
+            assignees: question.assigned_users.iter().flatten().map(|user| user.id.clone()).collect(),
             strict: !comparison.allows_changes,
             ..Default::default()
         };
@@ -111,6 +112,18 @@ impl Record {
         !has_error && self.event.get("timedout") != Some(&Value::Bool(true))
     }
 
+    /// Returns whether the assignees have changed, so that the user who has answered may not be one.
+    fn has_lost_assignment(&self, call: &Call) -> bool {
+        let (before, now) = (&self.content.assignees, &call.content.assignees);
+        if now.is_empty() || !self.is_from_user() || self.content.values.is_empty() {
+            return false;
+        }
+        let user_id = self.event.get("responded_by_user").and_then(|user| user.get("id")?.as_str());
+        let is_listed = now.iter().any(|id| Some(id.as_str()) == user_id);
+        // A delegate is not listed.
+        !is_listed && (before.is_empty() || before.iter().any(|id| !now.contains(id)))
+    }
+
     fn list_chosen_options(&self) -> Vec<&str> {
         let options = self.event.get("chosen_options");
         options.and_then(Value::as_array).unwrap_or_default().iter().filter_map(Value::as_str).collect()
@@ -128,7 +141,7 @@ impl Record {
         } else if before.digest != now.digest {
             Some("its body differs".into())
         } else if !before.values.is_empty() && before.values != now.values {
-            Some("the initial values of its form differ".into())
+            Some("its form or its initial values differ".into())
         } else {
             None
         }
@@ -271,7 +284,10 @@ impl Replay {
     /// Describes the change because of which an answer must not apply to a call.
     fn find_refused_change(&self, index: usize, call: &Call) -> Option<String> {
         let answer = &self.answers[index];
-        let change = answer.describe_change(call)?;
+        let Some(change) = answer.describe_change(call) else {
+            let is_refused = call.content.strict && answer.has_lost_assignment(call);
+            return is_refused.then(|| "it has other assignees".into());
+        };
         for (other_index, other) in self.answers.iter().enumerate() {
             let is_equal = !other.content.digest.is_empty() && other.describe_change(call).is_none();
             if is_equal && (call.content.strict || !self.are_twins(index, other_index)) {

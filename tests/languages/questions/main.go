@@ -7,6 +7,7 @@ import (
 	"time"
 
 	handoff "airflowhandoff"
+	"airflowhandoff/messages"
 )
 
 type Script struct {
@@ -14,9 +15,9 @@ type Script struct {
 	Ending    any
 	Catches   bool
 	Questions []struct {
-		Subject, Body string
-		Options       []string
-		Value         int
+		Subject, Body, Description string
+		Options, Users             []string
+		Value                      int
 	}
 }
 
@@ -27,7 +28,10 @@ func askQuestions(ctx *handoff.Context) (any, error) {
 	}
 	for _, item := range script.Questions {
 		question := handoff.Question{Subject: item.Subject, Body: item.Body, Options: item.Options,
-			Params: map[string]any{"value": item.Value}, Defaults: []string{"Approve"}}
+			Params: map[string]any{"value": handoff.Field{Value: item.Value, Description: item.Description}}, Defaults: []string{"Approve"}}
+		for _, name := range item.Users {
+			question.AssignedUsers = append(question.AssignedUsers, messages.HITLUser{ID: name, Name: name})
+		}
 		if script.Strict != nil {
 			question.Strict = *script.Strict
 			question.AllowChanges = !*script.Strict

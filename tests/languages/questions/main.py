@@ -11,7 +11,7 @@ def ask_questions(ctx):
     """Ask each question in turn."""
     script = ctx.xcom.pull("script")
     for item in script["questions"]:
-        form = {"value": item["value"]}
+        form = {"value": {"value": item["value"], "description": item["description"], "schema": {}}}
         try:
             ask_human(
                 item["subject"],
@@ -19,6 +19,7 @@ def ask_questions(ctx):
                 body=item["body"],
                 params=form,
                 defaults=["Approve"],
+                assigned_users=[{"id": name, "name": name} for name in item["users"]] or None,
                 strict=script["strict"],
             )
         except Fail:

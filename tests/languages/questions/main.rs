@@ -1,6 +1,6 @@
 //! Asks the questions in the XCom of `script`, and pushes the bodies for which it gets an answer.
 
-use airflow_handoff_sdk::{Context, Question, TaskError, TaskResult, Tasks};
+use airflow_handoff_sdk::{Context, Field, Question, TaskError, TaskResult, Tasks};
 use serde::Deserialize;
 
 #[derive(Deserialize)]
@@ -17,6 +17,8 @@ struct Item {
     body: String,
     options: Vec<String>,
     value: i64,
+    description: String,
+    users: Vec<String>,
 }
 
 fn ask_questions(ctx: &Context) -> TaskResult<()> {
@@ -26,7 +28,11 @@ fn ask_questions(ctx: &Context) -> TaskResult<()> {
         if let Some(strict) = script.strict {
             question = question.strict(strict);
         }
-        match ctx.ask_human(question.field("value", &item.value).defaults(["Approve"])) {
+        for name in &item.users {
+            question = question.assigned_to(name, name);
+        }
+        let field = Field::new().value(&item.value).description(item.description);
+        match ctx.ask_human(question.form("value", field).defaults(["Approve"])) {
             Err(TaskError::Fail(_)) if script.catches => continue,
             result => result?,
         };

@@ -35,7 +35,8 @@ def convert_to_first_format(kwargs):
 def drop_passed_digests(kwargs):
     """Remove from resume kwargs what 0.13 has added to a question."""
     for record in (kwargs["asked"], *kwargs["answered"]):
-        record.pop("passed_digest", None)
+        for key in ("passed_digest", "form_digest", "assignees"):
+            record.pop(key, None)
 
 
 class AskingRun:

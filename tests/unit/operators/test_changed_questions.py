@@ -7,6 +7,7 @@ import itertools
 from datetime import timedelta
 
 import pytest
+from airflow.sdk import Param
 from dev.harness import TIMEOUT
 from pydantic import BaseModel, Field
 from tests.unit.operators.conversations import AskingRun, drop_passed_digests
@@ -144,6 +145,21 @@ def test_values_that_are_not_content_may_change(driver, build_arguments, is_upgr
     run.answer(order=7)
     run.answer()
     assert run.result == "OK"
+
+
+@pytest.mark.parametrize(
+    ("name", "before", "after"),
+    [
+        (None, {"token": "USDC"}, {"token": "BTC"}),
+        ("pay", {"plan": Param("b", enum=["a", "b"])}, {"plan": Param("b", enum=["b", "c"])}),
+        ("pay", {"amount": Param(5, maximum=100)}, {"amount": Param(5, maximum=50)}),
+    ],
+)
+def test_whatever_a_form_shows_is_content(driver, name, before, after):
+    forms = [before, after]
+    run = AskingRun(driver, lambda: ask("Pay?", name=name, form=forms.pop(0)).choice)
+    run.answer()
+    assert run.supervisor.row.body.startswith("**Asked again.")
 
 
 def test_an_agent_loop_can_take_its_drafts_from_once(driver):

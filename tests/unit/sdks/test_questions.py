@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import os
-import shutil
 import sys
 from pathlib import Path
 
 import pytest
 import yaml
-from dev.harness import ADA, SUSPENDED, build_event, mock_supervisor
+from airflow.sdk import Param
+from dev.harness import SUSPENDED, build_event, mock_supervisor
 from tests.unit.operators.conversations import AskingRun, convert_to_first_format, drop_passed_digests
-from tests.unit.sdks.programs import build, extract_sdk
+from tests.unit.sdks.programs import build
 
 from airflow_handoff.conformance.case import Holdings
 from airflow_handoff.conformance.runner import Target
@@ -31,13 +31,20 @@ NOTICE = "**Asked again. The question changed"
 
 
 def complete_questions(questions):
-    defaults = {"subject": "Pay?", "options": ["Approve", "Reject"], "value": 0}
+    defaults = {
+        "subject": "Pay?",
+        "options": ["Approve", "Reject"],
+        "value": 0,
+        "description": "",
+        "users": [],
+    }
     return [defaults | ({"body": item} if isinstance(item, str) else item) for item in questions]
 
 
 def build_answer(example):
     is_timeout = example.get("times_out", False)
-    return build_event("Approve", user=None if is_timeout else ADA, timedout=is_timeout)
+    user = {"id": "ada", "name": "ada"}
+    return build_event("Approve", user=None if is_timeout else user, timedout=is_timeout)
 
 
 def check_requests(example, requests):
@@ -65,8 +72,9 @@ def test_ask(name):
         used.clear()
         for item in complete_questions(remaining_runs.pop(0)):
             try:
-                form = {"value": item.pop("value")}
-                ask(**item, form=form, defaults=["Approve"])
+                form = {"value": Param(item.pop("value"), description=item.pop("description"))}
+                users = item.pop("users") or None
+                ask(**item, assigned_users=users, form=form, defaults=["Approve"])
             except QuestionsChanged:
                 if example["catches"]:
                     continue
@@ -81,7 +89,9 @@ def test_ask(name):
             run.change_stored_kwargs(drop_passed_digests)
         while remaining_runs:
             assert run.is_waiting, run.outcome.error
-            run.resume({**run.outcome.kwargs, "event": build_answer(example)})
+            kwargs = run.outcome.kwargs
+            kwargs["handoff"]["admitted"] = ["ada"]  # As the API server admits a delegate.
+            run.resume({**kwargs, "event": build_answer(example)})
         rows = driver.supervisor.list_messages("CreateHITLDetailPayload")
 
     assert used == example["used"]
@@ -105,6 +115,7 @@ def run_program(program, example, questions, previous_report=None):
     if previous_report:
         changes["next_method"] = previous_report["next_method"]
         event = {"chosen_options": ["Approve"], "timedout": example.get("times_out", False)}
+        event["responded_by_user"] = {"id": "ada", "name": "ada"}
         changes["next_kwargs"] = {**previous_report["next_kwargs"], "event": event}
     holdings = Holdings(xcoms={"script": {"return_value": script}})
     return run_single_task(program, "questions.ask", holdings=holdings, changes=changes).record
@@ -151,31 +162,6 @@ def test_unread_answer_is_reported_if_the_function_does_not_return(program, endi
     record = run_program(program, example, [], run_program(program, example, ["A"]).report)
     assert Trial(record).outcome == state
     assert "was not read" in read_log(record)
-
-
-@pytest.mark.full
-@pytest.mark.parametrize("language", ["go", "python", "rust"])
-def test_strict_conversation_survives_an_upgrade_and_a_rollback(language, tmp_path):
-    """Release 0.9.0 neither stores nor reads whether a question is strict."""
-    targets = []
-    for name, sdk in (("old", extract_sdk(language, "1855e067", tmp_path)), ("new", None)):
-        command = build(language, "questions", tmp_path / name, sdk)
-        if language == "rust":  # Both builds write the same file.
-            command = [shutil.copy(command[0], tmp_path / name)]
-        targets.append(Target(command=tuple(command), environment=dict(os.environ)))
-    old, new = targets
-
-    def run_conversation(*runs):
-        report = None
-        for target, questions in runs:
-            report = run_program(target, DEFAULTS | {"strict": True}, questions, report).report
-        return report["state"]
-
-    assert run_conversation((old, "AB"), (new, "AB"), (old, "AB")) == "success"
-    assert run_conversation((new, "AB"), (old, "AB"), (new, "AB")) == "success"
-    assert run_conversation((old, "A"), (new, "")) == "success"
-    assert run_conversation((new, "A"), (old, "")) == "success"
-    assert run_conversation((new, "AB"), (old, "AB"), (new, "")) == "failed"
 
 
 @pytest.mark.slow

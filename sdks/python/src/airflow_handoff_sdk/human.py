@@ -99,8 +99,8 @@ def ask_human(
     if isinstance(options, str):
         replay.fail(f"options={options!r} makes each character an option. Pass a list, as in [{options!r}].")
     form = Form(params or {})
-    values = {name: field["value"] for name, field in form.fields.items()}
-    content = describe_content(subject, body, options, values)
+    content = describe_content(subject, body, options, form.fields)
+    content["assignees"] = [user["id"] for user in assigned_users or ()]
     content["strict"] = strict is not False
     with replay.lock:
         replayed = replay.next(subject, content)

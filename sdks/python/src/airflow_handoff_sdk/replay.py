@@ -25,11 +25,11 @@ _TIMEOUT_NOTICE = "**Asked again. The question changed before it timed out.**"
 
 
 def describe_content(
-    subject: str, body: str | None, options: Sequence[str], values: dict[str, Any]
+    subject: str, body: str | None, options: Sequence[str], fields: dict[str, Any]
 ) -> dict[str, Any]:
     """Return the record of what a question shows. Every SDK computes the same ``digest``.
 
-    :param values: the initial values of its form, in JSON types.
+    :param fields: its form, in JSON types.
     """
     import hashlib  # Most tasks ask nothing.
     import json
@@ -38,11 +38,11 @@ def describe_content(
     for part in (subject, body or "", *options):
         encoded = str(part).encode("utf-8", "replace")
         digest.update(b"%d:%s" % (len(encoded), encoded))
-    values_text = json.dumps(values, sort_keys=True, default=str)
+    values_text = json.dumps(fields, sort_keys=True, default=str)
     return {
         "digest": f"v1:{digest.hexdigest()}",
         "options": list(options),
-        "fields": sorted(values),
+        "fields": sorted(fields),
         "values": hashlib.sha256(values_text.encode()).hexdigest(),
     }
 
@@ -76,7 +76,17 @@ def _describe_change(answer: dict[str, Any], subject: str, content: dict[str, An
         return "its options differ"
     if not _agrees(answer, content, "digest"):
         return "its body differs"
-    return None if _agrees(answer, content, "values") else "the initial values of its form differ"
+    return None if _agrees(answer, content, "values") else "its form or its initial values differ"
+
+
+def _has_lost_assignment(answer: dict[str, Any], content: dict[str, Any]) -> bool:
+    """Return whether the assignees have changed, so that the user who has answered may not be one."""
+    now = set(content["assignees"])
+    before = set(_get_content(answer).get("assignees") or ())
+    if not now or not _is_from_user(answer) or "values" not in _get_content(answer):
+        return False
+    user_id = (answer["event"].get("responded_by_user") or {}).get("id")
+    return user_id not in now and not (before and before <= now)  # A delegate is not listed.
 
 
 def _log_warning(text: str) -> None:
@@ -212,7 +222,11 @@ class Replay:
         answer = self.answers[index]
         change = _describe_change(answer, subject, content)
         if change is None:
-            return None
+            return (
+                "it has other assignees"
+                if content["strict"] and _has_lost_assignment(answer, content)
+                else None
+            )
         for position, other in enumerate(self.answers, start=1):
             is_equal = _get_content(other) and not _describe_change(other, subject, content)
             if is_equal and (content["strict"] or not self._are_twins(index + 1, position)):
