@@ -2,6 +2,7 @@ package airflowhandoff
 
 import (
 	"fmt"
+	"time"
 
 	"airflowhandoff/internal/codec"
 )
@@ -28,6 +29,9 @@ func buildForm(params map[string]any) (form, error) {
 			field = value
 		case *Field:
 			field = *value
+		}
+		if _, isTime := field.Value.(time.Time); isTime { // Its JSON form is a string.
+			field.Schema = merge(object{"type": "string", "format": "date-time"}, field.Schema)
 		}
 		plain, err := codec.NormalizeLiteral([]any{field.Value, field.Schema})
 		if err != nil {

@@ -85,7 +85,9 @@ func TestThePolicyOfAnApprovalHasTextForADecimal(t *testing.T) {
 }
 
 func TestAFieldHasASchemaAndATypedAnswer(t *testing.T) {
-	form, _ := buildForm(object{"count": Field{Value: 1, Description: "How many", Schema: object{"minimum": 0}}, "fee": Decimal("1.50")})
+	form, _ := buildForm(object{"count": Field{Value: 1, Description: "How many", Schema: object{"minimum": 0}}, "fee": Decimal("1.50"),
+		"at": time.Unix(0, 0)})
+	expect(t, strings.Contains(toJSON(form.fields["at"]), "date-time"), true)
 	expect(t, toJSON(form.fields["count"]), `{"description":"How many","schema":{"minimum":0},"value":1}`)
 	answer, _ := parseAnswer(Question{}, form, object{"params_input": object{"count": 2.0, "fee": "2.10"}})
 	var count int

@@ -196,7 +196,8 @@ class ProjectTest(unittest.TestCase):
         subprocess.run(["git", "init", "-q", self.root], check=True, env=self.env)
         other_files = self.list_packed()[0]
         key_header = "-----BEGIN " + "PRIVATE KEY-----"
-        self.write("service-account.json", "{}")
+        for name in ("service-account.json", ".kube/config", "credentials.yml", "prod.env.bak", "store.jks"):
+            self.write(name, "{}")
         self.write("shop-4f2a.json", f'{{"private_key": "{key_header}"}}')
         for path in (self.env["PATH"], str(self.root)):
             self.env["PATH"] = path

@@ -19,13 +19,15 @@ _VERSION_CONTROL = (".git", ".hg", ".svn", ".bzr", ".jj")
 _CACHES = ("__pycache__", ".pytest_cache", ".mypy_cache", ".ruff_cache", ".hypothesis", ".tox", ".nox")
 #: A folder with one of these is a virtual environment or a cache.
 _MARKERS = ("pyvenv.cfg", "conda-meta", "CACHEDIR.TAG")
-#: The usual names of files with credentials. None of them may match a module or a certificate.
+_SETTINGS_SUFFIXES = ("json", "toml", "yaml", "yml", "ini")
+#: The usual names of files with credentials. None of them may match a certificate.
 CREDENTIAL_NAMES = (
     *("*.env", ".netrc", ".pgpass", ".pypirc", "*.tfstate", "*.tfstate.backup"),
     *("id_rsa", "id_dsa", "id_ecdsa", "id_ed25519", "*.key", "key.pem", "*priv*key.pem"),
-    *("credentials", "*credentials.json", "*service[-_]account*.json", "client_secret*.json"),
-    *("secrets.json", "secrets.toml", "secrets.yaml", "secrets.yml"),
-    *(".git-credentials", ".npmrc", "kubeconfig", "*.p12", "*.pfx"),
+    *("credentials", "*service[-_]account*.json", "client_secret*.json", "token.json"),
+    *(f"{stem}.{suffix}" for stem in ("*credentials", "secret", "secrets") for suffix in _SETTINGS_SUFFIXES),
+    *(".git-credentials", ".npmrc", ".boto", ".s3cfg", ".my.cnf", ".htpasswd", "*.env.*", "*.tfvars"),
+    *("kubeconfig", ".kube/config", ".docker/config.json", "*.p12", "*.pfx", "*.jks", "*.keytab"),
 )
 #: A private key, also inside the JSON of a service account, whose file can have any name.
 _PRIVATE_KEY = re.compile(rb"-----BEGIN [A-Z ]*PRIVATE KEY-----")
@@ -79,11 +81,11 @@ def matches_patterns(name: str, patterns: tuple[str, ...]) -> bool:
 
 def is_credential(path: Path) -> bool:
     """Return whether a file, or the target of this link, is named like credentials or has a private key."""
-    names = {path.name.lower(), path.resolve().name.lower()}
-    if any(fnmatchcase(name, pattern) for name in names for pattern in CREDENTIAL_NAMES):
-        return True
     if path.suffix == ".py":  # A program cannot run without its modules.
         return False
+    files = [Path(str(file).lower()) for file in (path, path.resolve())]
+    if any(file.match(pattern) for file in files for pattern in CREDENTIAL_NAMES):
+        return True
     is_small_file = path.is_file() and path.stat().st_size <= _MAX_KEY_FILE_BYTES
     return is_small_file and _PRIVATE_KEY.search(path.read_bytes()) is not None
 
