@@ -207,7 +207,8 @@ evidence: $(DEV_ENV) ## Record the conformance results of the SDKs and update th
 	@$(BIN)/handoff capabilities matrix
 
 BENCHMARKS := bench-approval bench-hitl bench-language bench-stub-task bench-sdks bench-capabilities bench-taskflow \
-	bench-native-dags bench-inbox bench-table-page bench-table-release bench-check bench-export bench-scale bench-middleware
+	bench-native-dags bench-inbox bench-table-page bench-table-release bench-check bench-export bench-scale bench-middleware \
+	bench-scheduler
 $(BENCHMARKS): bench-%: $(VERSION_ENVS)
 	@$(BIN)/python benchmarks/$(subst -,_,$*).py
 

@@ -18,6 +18,7 @@ import tests.conftest  # noqa: F401 - keeps Airflow's imports away from the call
 from benchmarks.common import add_version
 from dev.receivers import build_smtp_environment, run_mail_server
 from dev.stack import NEWEST, ROOT
+from tests.chaos import outages
 from tests.chaos.faults import FaultyCluster
 from tests.chaos.users import Users
 from tests.model.scenarios import SCENARIOS, USERS
@@ -56,6 +57,19 @@ def orphans(since):
     ]
 
 
+def survive_outage(cluster, run_id, choices):
+    """Stop both API servers for a Dag without retries, and return the violations. No other fault occurs."""
+    try:
+        cluster.wait_healthy()
+        outages.open_requests(cluster, run_id)
+        outages.interrupt_requests(cluster, run_id, choices.uniform(100, 130))
+        cluster.faults["all api-servers"] += 1
+        outages.finish_requests(cluster, run_id)
+    except Exception as error:
+        return [f"outage/{run_id}: {error!r}"]
+    return []
+
+
 def exercise(cluster, options):
     """Inject the faults while runs are in progress, let the runs finish, and return the report."""
     started, done, finished, violations = time.time(), threading.Event(), [], []
@@ -89,6 +103,8 @@ def exercise(cluster, options):
     while any(thread.is_alive() for thread in threads):
         cluster.restart_dead_components()
         time.sleep(1)
+    for number in range(options.outages):
+        violations += survive_outage(cluster, f"seed-{options.seed}-outage-{number}", choices)
     return {
         "seed": options.seed,
         "seconds": round(time.time() - started),
@@ -106,6 +122,7 @@ def main():
         description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter
     )
     parser.add_argument("--faults", type=int, default=300, help="number of faults")
+    parser.add_argument("--outages", type=int, default=2, help="number of outages of all API servers")
     parser.add_argument("--seed", type=int, default=0, help="seed for the faults and answers")
     parser.add_argument("--interval", type=float, default=2.5, help="mean seconds between faults")
     parser.add_argument("--minutes", type=float, default=60, help="stop injecting faults after this time")

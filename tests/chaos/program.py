@@ -4,7 +4,7 @@ import subprocess
 import sys
 import time
 
-from airflow_handoff_sdk import task
+from airflow_handoff_sdk import ask_human, task
 
 
 def work():
@@ -16,3 +16,9 @@ def work():
 
 task("programs", "stub")(work)
 task("programs", "runtime")(work)
+
+
+@task("outage", "program")
+def ask():
+    """Return the answer of a user."""
+    return ask_human("Pay?", ["Approve", "Reject"]).choice

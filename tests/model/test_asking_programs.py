@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from datetime import timedelta
 
 import pytest
 from airflow.sdk import task
@@ -12,16 +13,17 @@ PROGRAM = """
 from airflow_handoff_sdk import ask_human, task
 
 @task({dag_id!r}, "program")
-def program():
+def program(ctx):
     {statement}
 """
 
 
-def start_program(airflow, path, statement):
+def start_program(airflow, path, statement, **arguments):
     def build():
         @task.runtime(
             runtime="airflow_handoff.coordinators.PythonCoordinator",
             runtime_kwargs={"module": str(path), "python_executable": sys.executable},
+            **arguments,
         )
         def program(): ...
 
@@ -51,3 +53,31 @@ def test_only_an_op_marks_a_program_that_has_asked(airflow, tmp_path):
 def test_a_user_marks_a_program_that_has_not_asked(airflow, tmp_path):
     run = start_program(airflow, tmp_path / "program.py", "raise ValueError")
     assert mark_program(run, "bob", "success") == 200
+
+
+PAYMENT = 'return ask_human("Pay?", ["Yes", "No"], defaults=["Yes"], timeout=3600).choice'
+CRASH_ONCE = f"""choice = {PAYMENT.removeprefix("return ")}
+    assert ctx.try_number > 1
+    return choice"""
+
+
+@pytest.mark.compat
+@pytest.mark.parametrize(("option", "paid"), [("No", []), ("Yes", ["Yes"])])
+def test_the_default_of_a_retry_does_not_overrule_a_user(airflow, tmp_path, option, paid):
+    run = start_program(airflow, tmp_path / "program.py", CRASH_ONCE, retries=1, retry_delay=0)
+    run.answer("program", option)
+    assert run.state("program") == "pending"
+    airflow.clock.shift(timedelta(hours=2))
+    airflow.advance(run.dag_id)
+    assert (run.state("program"), run.paid) == ("success" if paid else "failed", paid)
+
+
+def test_an_answer_to_an_earlier_question_does_not_stop_a_default(airflow, tmp_path):
+    """Bob repeats what Ada had answered before the crash."""
+    statement = f'ask_human("Urgent?", ["Yes", "No"])\n    assert ctx.try_number > 1\n    {PAYMENT}'
+    run = start_program(airflow, tmp_path / "program.py", statement, retries=1, retry_delay=0)
+    run.answer("program", "No")
+    run.answer("program", "No", user="bob")
+    airflow.clock.shift(timedelta(hours=2))
+    airflow.advance(run.dag_id)
+    assert run.paid == ["Yes"]

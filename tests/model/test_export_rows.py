@@ -115,7 +115,7 @@ def test_table_is_exported_and_downloaded_after_the_run_is_deleted(airflow, cli,
         one.amount for one in paid.invoices
     ]
     result = cli("download", name, "--to", tmp_path / "later")
-    assert (result.exit_code, "'statement.pdf' is no longer stored" in result.stderr) == (4, True)
+    assert (result.exit_code, "'statement.pdf' cannot be read" in result.stderr) == (4, True)
     assert len(json.loads((tmp_path / "later" / "released.json").read_text())) == 399
 
 

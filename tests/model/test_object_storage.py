@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import threading
 import zipfile
 from datetime import timedelta
 from random import Random
@@ -17,7 +18,7 @@ from dev.payments import Payments, pay
 from sqlalchemy import delete, select
 from tests.model.reviews import Review, link
 
-from airflow_handoff._request import object_uploads
+from airflow_handoff._request import file_checks
 from airflow_handoff._store import objects
 from airflow_handoff.decorators import Question, ask
 from airflow_handoff.operators.hitl import HITLOperator
@@ -45,7 +46,7 @@ class Store:
         monkeypatch.setenv(SETTING, f"file://{root}")
         monkeypatch.setattr(objects, "_read_beginning", read_unless_down)
         monkeypatch.setattr(objects, "read_object", lambda *a: self.reads.append(a) or read_object(*a))
-        monkeypatch.setattr(object_uploads, "_READ_BACK_PAUSE_SECONDS", 0)
+        monkeypatch.setattr(file_checks, "_PAUSE_SECONDS", 0)
 
     def list_files(self):
         return [path for path in self.root.rglob("*") if path.is_file()]
@@ -100,11 +101,11 @@ def test_a_scan_is_only_in_the_store_and_outlives_its_retry_and_its_run(airflow,
 
     run.call("rita", "DELETE", run.path)
     assert download(run).content == SCAN
-    assert "No longer stored" not in open_record(run).text
+    assert "Cannot be read" not in open_record(run).text
     assert download(run, user=None).status_code == 401
     path.unlink()
     assert download(run).status_code == 404
-    assert "No longer stored" in open_record(run).text
+    assert "Cannot be read" in open_record(run).text
 
 
 def test_rows_comparisons_and_short_strings_need_no_store(airflow, store):
@@ -150,11 +151,13 @@ def test_the_task_continues_without_the_plugin(airflow, store, separate_executio
     assert download(run).content == SCAN
 
 
-def test_a_changed_object_is_no_longer_stored_and_a_clear_repairs_it(airflow, store):
+def test_a_changed_object_cannot_be_read_and_a_clear_repairs_it(airflow, store):
     run = review_scan(airflow)
     (path,) = store.list_files()
     path.write_bytes(SCAN[:-1] + b"?")
-    assert "is no longer stored" in run.open("ada").text
+    assert "because “scan.jpg” cannot be read" in run.open("ada").press("Approve").text
+    path.write_bytes(SCAN[:9] + b"?" + SCAN[10:])
+    assert "because “scan.jpg” cannot be read" in run.open("ada").text
     assert (download(run).status_code, run.send("ada").status_code) == (404, 409)
     run.clear("review", include_downstream=True)
     run.approve("ada")
@@ -186,7 +189,7 @@ def test_an_outage_is_not_a_loss(airflow, store, cli, tmp_path):
     page = earlier_page.enter("comment", "Checked by phone").press("Approve")
     assert (page.status, len(store.reads), run.state("review")) == (503, 2, "pending")
     assert page.control("comment")["value"] == "Checked by phone"
-    assert "no longer stored" not in page.text
+    assert "cannot be read" not in page.text
     assert "secret-host" not in page.response.text + response.text
 
     store.is_down = False
@@ -226,14 +229,21 @@ def test_an_approval_can_be_rejected_during_an_outage(airflow, store):
     assert run.state("pay") == "skipped"
 
 
+@pytest.mark.parametrize("is_lost", [False, True])
 @pytest.mark.parametrize(("has_tried", "state"), [(True, "failed"), (False, "success")])
-def test_a_timeout_does_not_override_an_answer_that_an_outage_refused(airflow, store, has_tried, state):
+def test_a_timeout_does_not_override_an_answer_that_a_file_has_stopped(
+    airflow, store, is_lost, has_tried, state
+):
     question = {"subject": "Pay?", "options": ["Yes", "No"], "attachments": {"scan.jpg": SCAN}}
     timeout = {"defaults": "Yes", "response_timeout": timedelta(minutes=10)}
     run = Payments(airflow, lambda: HITLOperator(task_id="review", **question, **timeout))
-    store.is_down = True
+    (path,) = store.list_files()
+    path.unlink()
+    store.is_down = not is_lost
     if has_tried:
-        run.answer("review", "No", status=503)
+        run.answer("review", "No", status=409 if is_lost else 503)
+    path.write_bytes(SCAN)
+    store.is_down = False
     airflow.clock.shift(timedelta(minutes=11))
     airflow.advance(run.dag_id)
     assert run.state("review") == state
@@ -246,8 +256,8 @@ def test_a_page_suggests_a_rejection_only_for_a_loss_and_if_it_has_that_option(a
     for path in store.list_files():
         path.unlink()
     page = airflow.call("ada", "GET", f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=review")
-    assert "cannot be answered, because “scan.jpg” is no longer stored. Clear its task" in page.text
-    assert "Reject it, or clear its task" in approval.open("ada").text
+    assert "cannot be answered, because “scan.jpg” cannot be read. Have the store checked." in page.text
+    assert "reject the request, or clear its task" in approval.open("ada").text
     store.is_down = True
     assert "cannot be approved now" in approval.open("ada").text
 
@@ -274,3 +284,58 @@ def test_a_record_of_a_later_release_is_not_taken_for_a_loss(airflow, store):
     run.replace_xcoms(f"handoff_file_{SHA256}", {"version": 2})
     response = download(run)
     assert (response.status_code, "Upgrade" in response.text) == (503, True)
+
+
+@pytest.mark.parametrize("problem", ["moved", "outage", "no record"])
+@pytest.mark.parametrize("on_timeout", ["auto_approve", "reject"])
+def test_a_timeout_does_not_approve_a_scan_that_cannot_be_read(airflow, store, problem, on_timeout):
+    run = review_scan(airflow, on_timeout=on_timeout, response_timeout=timedelta(minutes=10))
+    store.is_down = problem == "outage"
+    if problem == "moved":
+        store.root.rename(store.root.with_name("elsewhere"))
+    elif problem == "no record":
+        with create_session() as session:
+            session.execute(delete(XCOM).where(XCOM.key.contains(SHA256)))
+            session.execute(delete(Log).filter_by(event="handoff_file", dag_id=run.dag_id))
+    airflow.clock.shift(timedelta(minutes=11))
+    airflow.advance(run.dag_id)
+    assert (run.state("review"), run.paid) == ("success" if on_timeout == "reject" else "failed", [])
+    assert ("'scan.jpg' cannot be read" in str(airflow.last_error)) == (on_timeout != "reject")
+
+
+def test_a_task_waits_for_a_store_that_is_busy(airflow, store, monkeypatch):
+    """The read takes longer than all attempts that a failing store gets."""
+    is_free = threading.Event()
+    read_back, read_object, replies = object_reads.read_back, objects.read_object, []
+
+    def read_back_briefly(record, sha256, size, _timeout):
+        if len(replies) == 6:
+            is_free.set()
+        replies.append(read_back(record, sha256, size, 10 if is_free.is_set() else 0.01))
+        return replies[-1]
+
+    monkeypatch.setattr(objects, "read_object", lambda *a: is_free.wait(10) and read_object(*a))
+    monkeypatch.setattr(object_reads, "read_back", read_back_briefly)
+    run = review_scan(airflow)
+    is_free.set()
+    assert (run.state("review"), len(store.reads)) == ("pending", 1)
+
+
+def test_an_attachment_is_not_compressed(airflow, store):
+    run = Review(airflow, Question(result="Pay", attachments={"rows.csv": b"1,2\n" * 9_000}))
+    sha256 = hashlib.sha256(b"1,2\n" * 9_000).hexdigest()
+    for path in (
+        f"{run.api}/requests/review/files/{sha256}",
+        f"{run.url.replace('/answer', '/file')}&sha256={sha256}",
+    ):
+        response = airflow.call("ada", "GET", path, headers={"accept-encoding": "gzip"})
+        assert (response.status_code, response.headers.get("content-encoding")) == (200, "identity")
+
+
+def test_a_page_reads_only_the_beginning_of_a_file(airflow, store):
+    """That part ends inside a character."""
+    run = Review(airflow, Question(result="Pay", attachments={"rows.csv": "a" + "😀,1\n" * 400_000}))
+    store.reads.clear()
+    page = run.open("ada").text
+    assert ("😀,1" in page, "Only the beginning is shown" in page) == (True, True)
+    assert [size for _, size, *_ in store.reads] == [256 * 1024]

@@ -10,8 +10,11 @@ from airflow.models import DagRun, Log
 from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import DAG, Asset
 from airflow.utils.session import create_session
-from sqlalchemy import select, update
+from airflow.utils.types import DagRunTriggeredByType
+from sqlalchemy import delete, select, update
+from tests.model.reviews import Review
 
+from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import requesters
 from airflow_handoff._store.sql import fetch_rows
 from airflow_handoff.operators.hitl import ApprovalOperator
@@ -121,3 +124,14 @@ def test_only_airflow_ends_its_savepoint(airflow, end, usernames):
         assert session.connection().in_nested_transaction()
         getattr(savepoint, end)()
     assert recorded(dag_id) == usernames
+
+
+def test_the_page_of_a_run_from_the_command_line_does_not_search_other_dags(airflow, monkeypatch):
+    run = Review(airflow, "Pay")
+    with create_session() as session:
+        session.execute(delete(Log).filter_by(dag_id=run.dag_id, event=Event.RUN_TRIGGERED))
+        by_cli = {"triggered_by": DagRunTriggeredByType.CLI, "triggering_user_name": "root"}
+        session.execute(update(DagRun).filter_by(dag_id=run.dag_id).values(**by_cli))
+    searches = []
+    monkeypatch.setattr(requesters, "find_usernames_by_display_name", lambda name: searches.append(name) or ())
+    assert (run.open("ada").status, searches) == (200, [])

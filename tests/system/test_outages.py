@@ -1,13 +1,16 @@
-"""Non-Python tasks keep their retries while the API server is down."""
+"""Requests keep their votes, and non-Python tasks their retries, while the API server is down."""
 
 from __future__ import annotations
 
 import json
 import os
+import shutil
 import signal
 
 import pytest
-from dev.stack import Stack
+from dev.stack import ROOT, Stack
+
+from tests.chaos import outages
 
 PROGRAM = """
 import os, pathlib, time
@@ -69,3 +72,19 @@ def test_a_program_that_is_killed_during_an_outage_is_retried(tmp_path):
         stack.wait_healthy()
         assert stack.wait_run("outage", run_id) == "success"
         assert [stack.xcom("outage", run_id, task_id) for task_id in TASKS] == [2, 2]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    ("version", "executor"), [("3.4", "LocalExecutor"), ("3.4", "CeleryExecutor"), ("3.1", "LocalExecutor")]
+)
+def test_requests_survive_an_outage_without_retries(version, executor):
+    """A request whose deadline passes meanwhile fails, and so does one of the standard provider."""
+    if executor == "CeleryExecutor" and not shutil.which("redis-server"):
+        pytest.skip("needs redis-server")
+    users = {"admin": "admin", "ada": "user", "bob": "user"}
+    options = {"database": "postgresql", "executor": executor, "users": users, "dag_files": ["outage.py"]}
+    with Stack(version, ROOT / "tests/chaos/dags", **options) as stack:
+        outages.open_requests(stack, "run")
+        outages.interrupt_requests(stack, "run", seconds=100)
+        outages.finish_requests(stack, "run")

@@ -14,10 +14,11 @@ class MailNotSent(HandoffError, ValueError):
     """An email could not be sent. The message names the connection and omits the email's content."""
 
 
-def send_email(conn_id: str, message: EmailMessage, sender: str | None) -> None:
+def send_email(conn_id: str, message: EmailMessage, sender: str | None) -> dict[str, int]:
     """Send one message over the connection *conn_id*.
 
     :param sender: Defaults to the connection's sender.
+    :returns: The status code for each address that the server has refused, although it accepted others.
     :raises EnvironmentUnfit: If the SMTP provider is not installed.
     :raises MailNotSent: If the sender or connection is missing, or the server returns an error.
     """
@@ -32,7 +33,7 @@ def send_email(conn_id: str, message: EmailMessage, sender: str | None) -> None:
                 )
             message["From"] = sender
             client: Any = hook._smtp_client
-            client.send_message(message)
+            return {address: code for address, (code, _) in (client.send_message(message) or {}).items()}
     except (OSError, AirflowException) as error:
         # The server's response could quote the email, including its signed links.
         code = getattr(error, "smtp_code", None) or getattr(error, "errno", None)

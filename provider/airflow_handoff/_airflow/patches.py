@@ -136,7 +136,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             ("server.middleware.start_check", "server.middleware.fallback", "_store.starts"),
             "Checks `PATCH /execution/task-instances/.../run`. In other Dags, this adds one query.",
             "Stops a task whose approval is pending, missing or rejected. Tells the others that they can "
-            "push their keys in one call.",
+            "push their keys in one call. Keeps the default of a program from overruling a user.",
             setting="start_check",
             routes=("PATCH /execution/task-instances/{task_instance_id}/run",),
             requires=(
@@ -266,6 +266,19 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "logged.",
             "Saves each approval the time for these imports.",
             requires=("airflow.jobs.job:get_listener_manager",),
+            reach="shared",
+        ),
+        Patch(
+            "requeue",
+            ("_airflow.requeue", "_store.resumed_tasks"),
+            "Wraps the private method that reads an executor's reports. If one is a failure, this adds one "
+            "query. If the method has changed, the scheduler is left alone.",
+            "Schedules a resumed request again if no worker could start it, so that it keeps its votes.",
+            requires=(
+                "airflow.jobs.scheduler_job_runner:SchedulerJobRunner._process_executor_events"
+                "(executor, session)",
+                "airflow.executors.base_executor:BaseExecutor.has_task(task_instance)",
+            ),
             reach="shared",
         ),
     ),

@@ -53,6 +53,18 @@ class UnprocessedAnswers(TypedDict, total=False):
     is_in_row: bool
     #: What has happened to the task's requests, without form values.
     events: list[dict[str, Any]]
+    #: Whether the audit log may have lost such events from before a retry.
+    has_incomplete_log: bool
+
+
+class FileCheck(TypedDict, total=False):
+    """Whether the API server can read a file."""
+
+    problem: str | None
+    #: Whether the store is still busy with it. The next call gets the result of the same read.
+    is_slow: bool
+    #: Whether another call would find the same problem.
+    is_final: bool
 
 
 class LastOpening(TypedDict):
@@ -239,11 +251,20 @@ def resume_older_requests(ti: Any, approval_key: str) -> None:
     comms.pull_from_database(ti, Call.RESUME_OLDER + encode_json(approval_key))
 
 
-def read_back_object(ti: Any, sha256: str, size: int, timeout: float) -> str | None:
-    """Have the plugin read an object of this run, and return the problem if it fails."""
-    reply = comms.pull_from_database(ti, Call.READ_BACK + encode_json([sha256, size, timeout]))
-    problem: str | None = reply["problem"] if reply else None
-    return problem
+def read_back_object(ti: Any, sha256: str, size: int, timeout: float) -> FileCheck:
+    """Have the plugin read an object of this run."""
+    reply: FileCheck | None = comms.pull_from_database(
+        ti, Call.READ_BACK + encode_json([sha256, size, timeout])
+    )
+    return reply or {}
+
+
+def check_file(ti: Any, sha256: str, size: int, timeout: float) -> FileCheck:
+    """Have the plugin read a file of this request, wherever it is stored."""
+    reply: FileCheck | None = comms.pull_from_database(
+        ti, Call.CHECK_FILE + encode_json([sha256, size, timeout])
+    )
+    return reply or {}
 
 
 def push_xcoms(ti: Any, values: Mapping[str, Any]) -> None:

@@ -332,7 +332,7 @@ class Notifications:
         deliveries.complete_report(report, shown_state, message.event, notifier, error, now)
         reached = report.list_reached()
         state = transitions.record_messages(state, context[THREADS], context[SLACK_MEMBERS])
-        state = transitions.record_notified(state, reached)
+        state = transitions.record_notified(state, reached, report.bystanders)
         is_in_timeline = any(sent_at >= message.sent_at for sent_at in state.reminded_at)
         if message.event == "reminded" and reached and not is_in_timeline:
             state = transitions.record_reminder(state, now)
@@ -343,7 +343,7 @@ class Notifications:
     def _report_failures(self, state: RequestState) -> None:
         if state.undelivered is not None:
             self.log.error("%s", state.undelivered)
-        if state.digest not in state.notified.values():
+        if state.digest not in state.informed.values():
             metrics.increment_counter(telemetry.UNDELIVERED_METRIC, {"kind": state.kind})
 
     def _call_notifiers(

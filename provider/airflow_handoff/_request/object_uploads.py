@@ -2,23 +2,17 @@
 
 from __future__ import annotations
 
-import time
+import hashlib
 from typing import TYPE_CHECKING
 
-from airflow.configuration import conf
-
-from airflow_handoff._airflow import plugin_calls
+from airflow_handoff._request.file_checks import find_read_back_problem
 from airflow_handoff._schema import formats, keys
 from airflow_handoff._store import objects
 from airflow_handoff.compat import comms
-from airflow_handoff.hitl.files import File
+from airflow_handoff.hitl.files import HEAD_BYTES, File
 
 if TYPE_CHECKING:
     from airflow_handoff.compat.structure import RuntimeTaskInstanceProtocol
-
-#: The first read of an API server process also imports the store's client, which can exceed one call.
-_READ_BACK_ATTEMPTS = 4
-_READ_BACK_PAUSE_SECONDS = 1.0
 
 
 def push_object(ti: RuntimeTaskInstanceProtocol, name: str, content: bytes) -> File:
@@ -37,18 +31,8 @@ def push_object(ti: RuntimeTaskInstanceProtocol, name: str, content: bytes) -> F
             f"The attachment {name!r} was written to {objects.Location.from_settings()}, but approvers could "
             f"not see it. The API server reports: {problem}"
         )
-    comms.push_to_database(ti, xcom_key, {"version": formats.OBJECT.version, "name": name, "size": file.size})
+    record = {"version": formats.OBJECT.version, "name": name, "size": file.size}
+    if file.size > HEAD_BYTES:
+        record["head_sha256"] = hashlib.sha256(content[:HEAD_BYTES]).hexdigest()
+    comms.push_to_database(ti, xcom_key, record)
     return file
-
-
-def find_read_back_problem(ti: RuntimeTaskInstanceProtocol, file: File) -> str | None:
-    """Return why the plugin cannot read an object of this run. Without the plugin, that is unknown."""
-    # The plugin must give up before the worker does, which could not tell the cause.
-    timeout = 0.8 * conf.getfloat("workers", "execution_api_timeout", fallback=5.0)
-    for attempt in range(_READ_BACK_ATTEMPTS):
-        if attempt:
-            time.sleep(_READ_BACK_PAUSE_SECONDS)
-        problem = plugin_calls.read_back_object(ti, file.sha256, file.size, timeout)
-        if problem is None:
-            break
-    return problem

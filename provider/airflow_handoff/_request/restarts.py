@@ -17,6 +17,7 @@ from airflow_handoff.hitl.presentation.earlier_attempts import (
 )
 from airflow_handoff.hitl.recovery import has_outdated_answer, list_lost_objections
 from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.timeouts import TimeoutObstacle
 
 
 def cancels_open_request(last: LastOpening | None, state: RequestState, events: Sequence[PastEvent]) -> bool:
@@ -51,17 +52,10 @@ def describe_earlier_attempts(runner: recovery.Runner, state: RequestState) -> d
     return {EARLIER_ATTEMPTS: EarlierAttempts(decision, objections, is_outdated)}
 
 
-def explain_overruled_decision(runner: recovery.Runner, state: RequestState) -> str:
-    """Return why the timeout must not approve after a clear, or an empty string if it may."""
+def find_obstacle_before_clear(runner: recovery.Runner, state: RequestState) -> TimeoutObstacle | None:
+    """Return why the timeout must not approve after a clear, or ``None`` if it may."""
     decision = _fetch_earlier_decision(runner, state)
-    obstacle = decision.find_timeout_obstacle(state) if decision else None
-    if obstacle is None:
-        return ""
-    verb = "rejected" if obstacle == "rejected_before" else "corrected"
-    return (
-        f"The request was not approved automatically, because the same request was {verb} before the task "
-        "was cleared. Clear the task again, and answer the request."
-    )
+    return decision.find_timeout_obstacle(state) if decision else None
 
 
 def _fetch_earlier_decision(runner: recovery.Runner, state: RequestState) -> EarlierDecision | None:

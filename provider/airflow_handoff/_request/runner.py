@@ -390,7 +390,7 @@ class RequestRunner:
 
     def _may_have_announced(self, state: RequestState) -> bool:
         """Return whether an earlier attempt has opened this request, if that matters for its timeout."""
-        if not (self._may_have_past_events and timeouts.find_timeout_action(state).approves):
+        if not (self._may_have_past_events and timeouts.find_timeout_action(state).continues):
             return False
         if (last := self._last_opening) is None:
             cleared_try = plugin_calls.find_last_cleared_try(self.context["ti"], self.arguments.retries)
@@ -540,12 +540,11 @@ class RequestRunner:
         self, state: RequestState, unprocessed: plugin_calls.UnprocessedAnswers
     ) -> str:
         """Return why the timeout must fail the task instead of taking its action, or an empty string."""
-        from airflow_handoff._request import recovery, restarts
+        from airflow_handoff._request import timeout_checks
 
-        explanation = recovery.explain_overruled_users(self, state, unprocessed)
-        if not explanation and self._may_approve_after_clear(state):
-            explanation = restarts.explain_overruled_decision(self, state)
-        return explanation or timeouts.explain_unannounced_timeout(state)
+        return timeout_checks.explain_obstacle(
+            self, state, unprocessed, may_be_cleared=self._may_approve_after_clear(state)
+        )
 
     def _apply_timeout_action(self, state: RequestState, event: Mapping[str, Any]) -> DecidedRequest:
         """Apply ``on_timeout`` or the defaults."""
@@ -747,6 +746,7 @@ class RequestRunner:
 
         :raises InvalidQuestion: If that is an invalid question.
         """
+        state = transitions.record_rejected_draft(state)
         revised_fields = revision.said() if isinstance(revision, QuestionChange) else {}
         if "attachments" in revised_fields:
             attachments = uploads.store_attachments(self.context["ti"], revised_fields["attachments"])

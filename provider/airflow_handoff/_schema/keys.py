@@ -6,6 +6,8 @@ from uuid import UUID
 
 #: The key of the request state in a task's resume kwargs.
 STATE = "handoff"
+#: The method with which Handoff's SDKs resume after ``ask_human``.
+ASK_METHOD = "handoff_sdk.ask_human"
 #: The prefix of ``once()`` results in the task state store.
 ONCE_RESULT = "handoff_once_"
 #: See :func:`build_object_key`.
@@ -125,6 +127,7 @@ class Call:
     RESUME_OLDER = "handoff_resume_older_"
     DELAYED_ANSWERS = "handoff_delayed_answers"
     READ_BACK = "handoff_read_back_"
+    CHECK_FILE = "handoff_check_file_"
 
 
 CALLS = tuple(key for name, key in vars(Call).items() if name.isupper())

@@ -144,10 +144,14 @@ def append_entry(
         session.add(build_entry(details, about, owner, display_name))
 
 
-def is_complete_since(timestamp: datetime) -> bool:
-    """Return whether the log is complete from *timestamp*. ``airflow db clean`` deletes old entries."""
+def is_complete_since(timestamp: datetime, dag_id: str | None = None) -> bool:
+    """Return whether the log, or that of a Dag, reaches back to *timestamp*.
+
+    ``airflow db clean`` deletes old entries.
+    """
+    query = select(Log.id).where(Log.dttm <= timestamp).limit(1)
     with open_read_session() as session:
-        return session.scalar(select(Log.id).where(Log.dttm <= timestamp).limit(1)) is not None
+        return session.scalar(query.where(Log.dag_id == dag_id) if dag_id else query) is not None
 
 
 def can_encrypt() -> bool:

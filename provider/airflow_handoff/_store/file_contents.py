@@ -26,17 +26,21 @@ class StoredCopy(NamedTuple):
 
     :param data: The content, or an empty string.
     :param stored_object: The name and the size of the file, if it is in ``[handoff] files_path``.
+    :param head_sha256: The hash of that object's first ``HEAD_BYTES``, if it is larger and has recorded one.
     """
 
     data: str
     stored_object: entries.StoredFile | None = None
+    head_sha256: str | None = None
 
 
 def read_from_xcom(record: RequestRecord, sha256: str) -> StoredCopy:
     """Return a file that an attempt has pushed."""
     values_by_key = xcoms.read_by_prefix(record, keys.build_file_part_key(sha256, 0))
     data = join_file_parts(lambda number: values_by_key.get(keys.build_file_part_key(sha256, number)))
-    return StoredCopy(data, parse_object_xcom(sha256, values_by_key.get(keys.build_object_key(sha256))))
+    object_xcom = values_by_key.get(keys.build_object_key(sha256))
+    head_sha256 = object_xcom.get("head_sha256") if isinstance(object_xcom, Mapping) else None
+    return StoredCopy(data, parse_object_xcom(sha256, object_xcom), head_sha256)
 
 
 def parse_object_xcom(sha256: str, value: object) -> entries.StoredFile | None:

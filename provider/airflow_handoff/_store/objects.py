@@ -35,6 +35,10 @@ class StoreUnavailable(HandoffError):
     """Raised if the store cannot be used, so that it is unknown whether it has an object."""
 
 
+class StoreTooSlow(StoreUnavailable):
+    """Raised if the store has not answered yet."""
+
+
 class ObjectKey(NamedTuple):
     """Identifies an object. The tasks and attempts of a run share it."""
 
@@ -142,42 +146,49 @@ def _open_file_system(location: Location) -> Iterator[Any]:
         raise
 
 
-def read_object(key: ObjectKey, size: int) -> bytes | None:
+def read_object(key: ObjectKey, size: int, head_sha256: str | None = None) -> bytes | None:
     """Return the verified content of an object, or ``None`` if it is missing or was changed.
 
     This can block for minutes; see ``read_pool.py``.
 
+    :param head_sha256: The hash of its first *size* bytes, to read only those.
     :raises StoreUnavailable: If the store fails.
     """
     location = Location.from_settings()
     try:
-        return _read_verified(location, key, size)
+        return _read_verified(location, key, size, head_sha256)
     except Exception as error:
         raise _convert_error(location, "read", error) from error
 
 
-def _read_verified(location: Location, key: ObjectKey, size: int) -> bytes | None:
+def _read_verified(
+    location: Location, key: ObjectKey, size: int, head_sha256: str | None = None
+) -> bytes | None:
     is_connected = False
     try:
         with _open_file_system(location) as file_system:
             is_connected = True
             # The extra byte reveals a longer object without loading it.
-            content = _read_beginning(file_system, location.build_path(key), size + 1)
+            content = _read_beginning(
+                file_system, location.build_path(key), size if head_sha256 else size + 1
+            )
     except (FileNotFoundError, IsADirectoryError, NotADirectoryError):
         if not is_connected:  # What is missing is something like the connection's key file.
             raise
         return None
-    if hashlib.sha256(content).hexdigest() != key.sha256:
+    if hashlib.sha256(content).hexdigest() != (head_sha256 or key.sha256):
         return None
     return content
 
 
 def _read_beginning(file_system: Any, path: str, max_bytes: int) -> bytes:
+    # Stores refuse every range of an empty object, and each client raises another error for that.
+    if max_bytes == 1 and file_system.size(path) == 0:
+        return b""
     try:
         return bytes(file_system.cat_file(path, start=0, end=max_bytes))
     except OSError as error:
-        # S3 refuses every range of an empty object.
-        if error.errno == errno.EINVAL and file_system.size(path) == 0:
+        if error.errno == errno.EINVAL and file_system.size(path) == 0:  # It was emptied in S3.
             return b""
         raise
 
@@ -188,13 +199,10 @@ def write_if_missing(key: ObjectKey, content: bytes) -> None:
     :raises StoreUnavailable: If the store fails.
     """
     location = Location.from_settings()
-    try:
-        # A worker needs no permission to read.
-        with contextlib.suppress(PermissionError):
-            if _read_verified(location, key, len(content)) is not None:
-                return
-    except Exception as error:
-        raise _convert_error(location, "write", error) from error
+    # A worker needs no permission to read, and each client raises another error for that.
+    with contextlib.suppress(Exception):
+        if _read_verified(location, key, len(content)) is not None:
+            return
     write_object(key, content)
 
 

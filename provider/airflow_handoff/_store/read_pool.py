@@ -5,11 +5,11 @@ from __future__ import annotations
 import threading
 import time
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from concurrent.futures import Future, wait
-from typing import TypeVar
+from typing import Any, NamedTuple, TypeVar
 
-from airflow_handoff._store.objects import StoreUnavailable
+from airflow_handoff._store.objects import StoreTooSlow
 
 T = TypeVar("T")
 
@@ -18,6 +18,13 @@ DEADLINE_SECONDS = 10.0
 MAX_READS = 10
 #: If no read has begun or ended for this long, the store is silent and not just busy.
 MAX_SILENCE_SECONDS = 2.0
+#: An older read may hang, or its result may be outdated.
+_MAX_LATE_SECONDS = 30.0
+
+
+class _Read(NamedTuple):
+    result: Future[Any]
+    started_at: float
 
 
 class ReadPool:
@@ -32,14 +39,38 @@ class ReadPool:
         self._running_count = 0
         self._last_progress_at = 0.0
         self._queue: deque[object] = deque()
+        self._late_reads: dict[Hashable, _Read] = {}
         self._changed = threading.Condition()
 
-    def run_read(self, read: Callable[[], T], timeout: float = DEADLINE_SECONDS) -> T:
+    def run_read(
+        self, read: Callable[[], T], timeout: float = DEADLINE_SECONDS, *, key: Hashable | None = None
+    ) -> T:
         """Return the result of *read*.
 
-        :raises StoreUnavailable: If it takes more than *timeout* seconds, or the store is silent.
+        :param key: If this call times out, the next one with this key gets its result instead of reading.
+        :raises StoreTooSlow: If it takes more than *timeout* seconds, or the store is silent.
         """
         deadline = time.monotonic() + timeout
+        running = self._take_late_read(key) or self._start_read(read, deadline)
+        if not wait([running.result], deadline - time.monotonic()).done:
+            if key is not None:
+                with self._changed:
+                    self._late_reads[key] = running
+            raise StoreTooSlow(f"[handoff] files_path has not answered within {timeout:g} seconds.")
+        result: T = running.result.result()
+        return result
+
+    def _take_late_read(self, key: Hashable | None) -> _Read | None:
+        oldest_start = time.monotonic() - _MAX_LATE_SECONDS
+        with self._changed:
+            self._late_reads = {
+                other_key: read
+                for other_key, read in self._late_reads.items()
+                if read.started_at > oldest_start
+            }
+            return self._late_reads.pop(key, None)
+
+    def _start_read(self, read: Callable[[], T], deadline: float) -> _Read:
         self._take_place(deadline)
         result: Future[T] = Future()
         # Unlike an executor's thread, a daemon does not delay the end of the process.
@@ -49,9 +80,7 @@ class ReadPool:
         except RuntimeError:
             self._release_place()
             raise
-        if not wait([result], deadline - time.monotonic()).done:
-            raise StoreUnavailable(f"[handoff] files_path has not answered within {timeout:g} seconds.")
-        return result.result()
+        return _Read(result, time.monotonic())
 
     def _take_place(self, deadline: float) -> None:
         """Wait for a free place, in the order of arrival."""
@@ -73,7 +102,7 @@ class ReadPool:
             give_up_at = min(deadline, self._last_progress_at + self._max_silence)
         seconds_left = give_up_at - time.monotonic()
         if seconds_left <= 0:
-            raise StoreUnavailable("[handoff] files_path has not answered earlier reads yet.")
+            raise StoreTooSlow("[handoff] files_path has not answered earlier reads yet.")
         self._changed.wait(seconds_left)
 
     def _run(self, read: Callable[[], T], result: Future[T]) -> None:

@@ -86,7 +86,7 @@ class FileCollector:
             content = self._read_content(sha256, sources)
             if content is None:
                 name, ref = names[0]
-                self.warnings.append(f"{name!r} of {ref} is no longer stored.")
+                self.warnings.append(f"{name!r} of {ref} cannot be read. Check its store.")
             else:
                 path = f"files/{sha256}"
                 archive.writestr(path, content)

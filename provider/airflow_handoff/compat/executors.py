@@ -19,11 +19,16 @@ def starts_containers() -> bool:
 
 def is_scheduler_with_local_executor() -> bool:
     """Return whether this process is a scheduler that starts LocalExecutor's workers."""
-    if sys.argv[1:2] != ["scheduler"] or "LocalExecutor" not in _read_executor_setting():
+    return is_scheduler() and "LocalExecutor" in _read_executor_setting()
+
+
+def is_scheduler() -> bool:
+    """Return whether this process is a scheduler."""
+    if sys.argv[1:2] != ["scheduler"]:
         return False
     import multiprocessing  # Every Airflow process calls this, and most have not imported it.
 
-    # Those workers and their tasks have the same arguments. If they are not forked, they load plugins again.
+    # LocalExecutor's workers have the same arguments. If they are not forked, they load plugins again.
     return multiprocessing.parent_process() is None
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from airflow_handoff._airflow import connections
-from airflow_handoff._request import object_uploads
+from airflow_handoff._request import file_checks
 from airflow_handoff._store import objects
 from airflow_handoff._store.read_pool import ReadPool
 from airflow_handoff.compat import settings
@@ -83,7 +83,7 @@ def check_read_back(ti: Any) -> Iterator[DoctorFinding]:
     except objects.StoreUnavailable as error:
         yield DoctorFinding("files-path", "error", _SUBJECT, str(error), _ACCESS_ADVICE)
         return
-    if problem := object_uploads.find_read_back_problem(ti, File.from_content("probe", _PROBE)):
+    if problem := file_checks.find_read_back_problem(ti, File.from_content("probe", _PROBE)):
         message = f"the API server cannot read what this worker writes: {problem}"
         yield DoctorFinding("files-path", "error", _SUBJECT, message)
 

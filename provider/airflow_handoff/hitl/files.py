@@ -13,6 +13,8 @@ MB = 1024 * 1024
 MAX_ATTACHMENTS = 10
 #: The proposed rows of a table as JSON. Restored rows and corrections can make the released ones larger.
 MAX_TABLE_BYTES = 20 * MB
+#: The beginning of a file, from which a page takes its type and its preview.
+HEAD_BYTES = 256 * 1024
 _MAX_UNPACKED_BYTES = 3 * MAX_TABLE_BYTES
 
 

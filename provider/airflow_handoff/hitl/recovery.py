@@ -17,7 +17,7 @@ from dataclasses import dataclass
 
 from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.past_events import PastEvent, is_same_answer
-from airflow_handoff.hitl.question import REJECT, Answer
+from airflow_handoff.hitl.question import REJECT, Answer, Question
 from airflow_handoff.hitl.replay import QuestionRecord, hash_name, is_named
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.timeouts import find_timeout_action, opened_overdue
@@ -111,6 +111,37 @@ def list_lost_objections(
     """Return the objections from before a retry that the pending request has not counted."""
     uncounted = assess_past_events(events, state, call=call, seen_try=try_number).uncounted
     return tuple(event for event in uncounted if event.try_number < try_number)
+
+
+def list_objections_to_program(
+    events: Sequence[PastEvent], question: Question, defaults: Sequence[str], try_number: int
+) -> list[PastEvent]:
+    """Return the objections since the last clear that a program's defaults would overrule.
+
+    A program that is retried asks all its questions again, and has counted only the answers of this try.
+    """
+    current = [event for event in events if not event.is_cleared]
+    objections = []
+    for index, event in enumerate(current):
+        answer = event.answer
+        if event.kind != "answer":
+            if event.kind != "timeout":
+                objections.append(event)
+            continue
+        if event.try_number >= try_number or set(answer.chosen_options).isdisjoint(question.options):
+            continue
+        repeats = [
+            later
+            for later in current[index + 1 :]
+            if later.kind == "answer" and later.answer.digest == answer.digest
+        ]
+        if answer.digest == question.digest:
+            is_settled = any(_is_same_voter(later, event) for later in repeats)
+        else:  # Unless it was asked again, it may be this question with another text.
+            is_settled = any(later.try_number > event.try_number for later in repeats)
+        if not is_settled and (event.is_correction or set(answer.chosen_options) != set(defaults)):
+            objections.append(event)
+    return objections
 
 
 def has_outdated_answer(

@@ -375,6 +375,7 @@ class RequestState(_FrozenModel):
     :param round: The revision round, starting at 1.
     :param revisions: Set only if the task has ``revise``. The digest does not cover it.
     :param earlier: Votes on earlier versions of the question.
+    :param rejected_drafts: The digest of the result, or else of the question, of each earlier round.
     :param reassignments: Reassignments, which apply only to this task's requests.
     :param held: The digest of the result pending approval, if that is stored elsewhere.
     :param result: That result, for display. Requests from before 0.3 have only their body.
@@ -394,6 +395,7 @@ class RequestState(_FrozenModel):
     :param fatal: The JSON payload of a fatal callback that was escalated to a user.
     :param notified: Maps each notified user ID or address to the digest of the question that was sent.
         An empty key stands for unknown recipients.
+    :param bystanders: The keys of *notified* that have only had a copy for a user who cannot answer.
     :param undelivered: The notifications that could not be delivered.
     :param turned_away: The users who tried to answer, as of the last notifications. Only those read it.
     :param threads: Maps each address to the message that follow-ups reply to.
@@ -422,6 +424,7 @@ class RequestState(_FrozenModel):
     round: int = 1
     revisions: Revisions | None = None
     earlier: tuple[Vote, ...] = ()
+    rejected_drafts: tuple[str, ...] = ()
     delegations: tuple[Delegation, ...] = ()
     reassignments: Annotated[tuple[Delegation, ...], Field(alias="handed")] = ()
     deadline: datetime | None = None
@@ -444,6 +447,7 @@ class RequestState(_FrozenModel):
     progress: tuple[tuple[str, str], ...] = ()
     fatal: str | None = None
     notified: Annotated[dict[str, str], Field(alias="told")] = Field(default_factory=dict)
+    bystanders: tuple[str, ...] = ()
     undelivered: Annotated[Undelivered | None, Field(alias="untold")] = None
     turned_away: tuple[TurnedAway, ...] = ()
     threads: dict[str, str] = Field(default_factory=dict)
@@ -489,6 +493,11 @@ class RequestState(_FrozenModel):
     def stage(self) -> tuple[int, ...]:
         """The counters that tell the messages about one question apart. The first is the round."""
         return (self.round, self.level, self.reminders, len(self.refused), len(self.earlier))
+
+    @property
+    def informed(self) -> dict[str, str]:
+        """Like *notified*, but only approvers, their delegates and shared addresses."""
+        return {key: digest for key, digest in self.notified.items() if key not in self.bystanders}
 
     @property
     def failed_deliveries(self) -> tuple[FailedDelivery, ...]:

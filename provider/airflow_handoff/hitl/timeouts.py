@@ -1,4 +1,7 @@
-"""What a timeout does. ``recovery.py`` keeps it from overruling a user."""
+"""What a timeout does. It continues the run only if users could object, and none has.
+
+:func:`find_timeout_obstacle` has that rule, and ``recovery.py`` finds the objections.
+"""
 
 from __future__ import annotations
 
@@ -8,8 +11,15 @@ from typing import Literal, NamedTuple
 from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.state import RequestState
 
-TimeoutObstacle = Literal["objection", "rejected_before", "corrected_before", "unannounced"]
-_VERSION_1_REASONS_WITHOUT_ERROR = {"no assignee has an address", "no person who may answer has an address"}
+TimeoutObstacle = Literal[
+    "objection",
+    "rejected_before",
+    "corrected_before",
+    "rejected_draft",
+    "unannounced",
+    "incomplete_log",
+    "unreadable_file",
+]
 
 
 class TimeoutAction(NamedTuple):
@@ -57,47 +67,50 @@ def find_timeout_action(state: RequestState) -> TimeoutAction:
 
 
 def find_timeout_obstacle(
-    state: RequestState, *, has_objection: bool, before_clear: TimeoutObstacle | None = None
+    state: RequestState,
+    *,
+    has_objection: bool,
+    before_clear: TimeoutObstacle | None = None,
+    has_incomplete_log: bool = False,
+    has_unreadable_file: bool = False,
 ) -> TimeoutObstacle | None:
     """Return why the timeout would fail the task instead of taking its action.
 
     :param has_objection: Whether a user's answer was not saved, or was an objection that a retry has lost.
     :param before_clear: The obstacle that the last decision before a clear leaves.
+    :param has_incomplete_log: Whether the audit log may have lost an objection from before a retry.
     """
-    if has_objection and find_timeout_action(state).continues:
-        return "objection"
-    if before_clear:
-        return before_clear
-    return "unannounced" if would_approve_unannounced(state) else None
+    if not find_timeout_action(state).continues:
+        return None
+    obstacles: dict[TimeoutObstacle | None, bool] = {
+        "objection": has_objection,
+        before_clear: before_clear is not None,
+        "rejected_draft": _shows_rejected_draft(state),
+        "unannounced": _is_unannounced(state),
+        "incomplete_log": has_incomplete_log,
+        "unreadable_file": has_unreadable_file,
+    }
+    return next((obstacle for obstacle, applies in obstacles.items() if applies), None)
 
 
-def would_approve_unannounced(state: RequestState) -> bool:
-    """Return whether the timeout must fail instead of approving, because errors kept everyone uninformed."""
+def uses_handoff_features(state: RequestState) -> bool:
+    """Return whether the standard provider could not open the request. Others keep its timeouts."""
+    return bool(state.policy or state.held or state.files or state.signed_links)
+
+
+def _shows_rejected_draft(state: RequestState) -> bool:
+    if state.held is not None:
+        return state.held in state.rejected_drafts
+    return any(map(state.has_digest, state.rejected_drafts))
+
+
+def _is_unannounced(state: RequestState) -> bool:
+    """Return whether an error or a missing address has kept everyone who may answer uninformed."""
     has_response = state.votes or state.earlier or state.refused
-    if state.notified or has_response:
+    if state.undelivered is None or state.informed or has_response:
         return False
-    return _has_notifier_raised(state) and find_timeout_action(state).approves
-
-
-def _has_notifier_raised(state: RequestState) -> bool:
-    undelivered = state.undelivered
-    if undelivered is None:
-        return False
-    if undelivered.version > 1:
-        return bool(undelivered.failed_notifiers)
-    # Version 1 names no notifier, and its request does not say whether an earlier try has reached anyone.
-    return state.try_number == 1 and not _VERSION_1_REASONS_WITHOUT_ERROR.issuperset(undelivered.reasons)
-
-
-def explain_unannounced_timeout(state: RequestState) -> str:
-    """Return why the timeout has not approved an unannounced request, or else an empty string."""
-    if state.undelivered is None or not would_approve_unannounced(state):
-        return ""
-    notifiers = ", ".join(state.undelivered.failed_notifiers) or "A notifier"
-    return (
-        f"The request was not approved automatically, because no user could be notified. {notifiers} failed: "
-        f"{'; '.join(state.undelivered.reasons)}. Fix the notifier and clear the task to ask again."
-    )
+    # A request with version 1 does not say whether an earlier try has reached anyone.
+    return state.undelivered.version > 1 or state.try_number == 1
 
 
 def is_woken_before_deadline(state: RequestState) -> bool:

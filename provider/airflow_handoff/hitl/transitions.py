@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates, map_voters_to_delegators
@@ -172,9 +172,22 @@ def _is_vote_excluded(vote: Vote, rules: Rules) -> bool:
     return any(rules.excludes(user) for user in (vote.respondent, vote.on_behalf_of) if user is not None)
 
 
-def record_notified(state: RequestState, recipients: Iterable[str]) -> RequestState:
-    """Record the user IDs and addresses that the current question has reached."""
-    return state.model_copy(update={"notified": state.notified | dict.fromkeys(recipients, state.digest)})
+def record_notified(
+    state: RequestState, recipients: Collection[str], bystanders: Collection[str] = ()
+) -> RequestState:
+    """Record the user IDs and addresses that the current question has reached.
+
+    :param bystanders: Those that got it as a copy for a user who cannot answer.
+    """
+    notified = state.notified | dict.fromkeys(recipients, state.digest)
+    informed = {*state.informed, *(key for key in recipients if key not in bystanders)}
+    updates = {"notified": notified, "bystanders": tuple(sorted(notified.keys() - informed))}
+    return state.model_copy(update=updates)
+
+
+def record_rejected_draft(state: RequestState) -> RequestState:
+    """Record that users have rejected what the request shows, so that no timeout releases it."""
+    return state.model_copy(update={"rejected_drafts": (*state.rejected_drafts, state.held or state.digest)})
 
 
 def assume_announced(state: RequestState) -> RequestState:

@@ -11,6 +11,7 @@ from airflow.sdk import BaseNotifier
 
 from airflow_handoff.compat.errors import AirflowNotFoundException
 from airflow_handoff.exceptions import HandoffError, describe_import_error
+from airflow_handoff.hitl.approvers import list_assignees_and_delegates
 from airflow_handoff.hitl.delivery.failures import SUBSCRIBERS
 from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.question import Respondent
@@ -119,6 +120,14 @@ class NotSent(HandoffError):
         self.permanent = permanent
 
 
+class _PartlySent(NotSent):
+    """Raised when a message has reached only the *accepted* addresses, to which a retry would repeat it."""
+
+    def __init__(self, message: str, accepted: Collection[str]) -> None:
+        super().__init__(message, permanent=True)
+        self.accepted = accepted
+
+
 def reason(error: BaseException) -> str:
     """Describe a delivery error for the request page.
 
@@ -149,6 +158,14 @@ class NotifierArguments(TypedDict, total=False):
     text: str
     signed: bool
     base_url: str | None
+
+
+def _report_failure(report: DeliveryReport, key: str, error: Exception) -> None:
+    if isinstance(error, _PartlySent) and key not in report.bystanders:
+        report.errors.update(dict.fromkeys(error.accepted))
+    report.errors[key] = reason(error)
+    if isinstance(error, NotSent) and error.permanent:
+        report.permanent.add(key)
 
 
 class RequestNotifier(BaseNotifier):
@@ -206,11 +223,12 @@ class RequestNotifier(BaseNotifier):
         threads: dict[str, str] = context.get(THREADS, {})  # type: ignore[assignment]
         if not notifications:
             self.log.warning("This notifier sent nothing, because none of its recipients has an address.")
-            report.lacks_addresses = bool(find_recipients(context)) or not state.notified
+            report.lacks_addresses = bool(find_recipients(context)) or not state.informed
         due = [notification for notification in notifications if self._is_due(notification, state, report)]
         for notification in due:
             recipient = Recipient(_name_recipient(notification), self._is_for_approver(notification))
             report.expect_delivery(_get_recipient_key(notification), recipient)
+        report.bystanders = self._list_bystanders(notifications, state)
         report.is_itemized = True
         failures: list[str] = []
         signed = [notification for notification in notifications if notification.signed]
@@ -226,9 +244,7 @@ class RequestNotifier(BaseNotifier):
                     threads[notification.address] = thread_id
             except Exception as error:
                 failures.append(self._log_failure(notification, error))
-                report.errors[key] = reason(error)
-                if isinstance(error, NotSent) and error.permanent:
-                    report.permanent.add(key)
+                _report_failure(report, key, error)
             else:
                 report.errors.setdefault(notification.address, None)
                 report.errors[key] = None
@@ -251,6 +267,18 @@ class RequestNotifier(BaseNotifier):
 
     def _is_for_approver(self, notification: Notification) -> bool:
         return notification.person is not None and self.people is None
+
+    def _list_bystanders(self, notifications: Sequence[Notification], state: RequestState) -> set[str]:
+        """Return the keys and the addresses that reach only ``people`` who cannot answer."""
+        if self.people is None or not state.question.assigned_users:
+            return set()
+        approvers = list_assignees_and_delegates(state)
+        copies: set[str] = set()
+        others: set[str] = set()
+        for notification in notifications:
+            is_copy = notification.person is not None and not notification.person.is_one_of(approvers)
+            (copies if is_copy else others).update((_get_recipient_key(notification), notification.address))
+        return copies - others
 
     def _is_due(self, notification: Notification, state: RequestState, report: DeliveryReport) -> bool:
         """Return whether to send a notification. A retry sends only those that have not arrived."""

@@ -17,7 +17,7 @@ from airflow_handoff._airflow import mail, plugin_calls
 from airflow_handoff.hitl.presentation.markdown import render_text
 from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.notifications.base import TEXT, NotifierArguments, RequestNotifier
+from airflow_handoff.notifications.base import TEXT, NotifierArguments, RequestNotifier, _PartlySent
 from airflow_handoff.notifications.builder import MAX_BODY_CHARS, Notification
 from airflow_handoff.notifications.content import INCOMPLETE_NOTICE
 
@@ -275,5 +275,8 @@ class RequestMail(RequestNotifier):
             message.add_alternative(html, subtype="html")
             if len(message.as_bytes()) <= MAX_BYTES:
                 break
-        mail.send_email(self.smtp_conn_id, message, self.from_email)
+        if refused := mail.send_email(self.smtp_conn_id, message, self.from_email):
+            refusals = ", ".join(f"{inbox} with status {code}" for inbox, code in refused.items())
+            accepted = [inbox for _, inbox in getaddresses([letter.address]) if inbox not in refused]
+            raise _PartlySent(f"The mail server refused {refusals}", accepted)
         return letter.thread or str(message["Message-ID"])

@@ -10,7 +10,7 @@ from airflow.configuration import conf
 from airflow.plugins_manager import AirflowPlugin
 
 from airflow_handoff._preloading import preload_requests
-from airflow_handoff.compat.executors import is_scheduler_with_local_executor
+from airflow_handoff.compat.executors import is_scheduler, is_scheduler_with_local_executor
 from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 
 if TYPE_CHECKING:
@@ -114,6 +114,10 @@ class HandoffPlugin(AirflowPlugin):
 
     @classmethod
     def on_load(cls, *args: Any, **kwargs: Any) -> None:
-        """Preload Handoff in a scheduler, which loads plugins before it forks its workers."""
+        """Extend a scheduler, and preload Handoff in it. It loads plugins before it forks its workers."""
+        if is_scheduler():
+            from airflow_handoff._airflow.requeue import wrap_scheduler
+
+            wrap_scheduler()
         if is_scheduler_with_local_executor():
             preload_requests()

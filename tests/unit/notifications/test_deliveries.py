@@ -9,12 +9,14 @@ pytest.importorskip("airflow.sdk", reason="needs Airflow")
 
 from airflow.sdk import Param
 from dev.harness import TIMEOUT, WHEN
+from dev.receivers import build_smtp_environment, run_mail_server
 from tests.unit.notifications.outages import MINUTE, Courier, Service, simulate_request
 
 from airflow_handoff._schema.keys import Call
 from airflow_handoff.compat.suspension import TimeLimitExceeded
 from airflow_handoff.hitl.policy import EscalationStep, Group
 from airflow_handoff.hitl.presentation.deadlines import describe_timeout
+from airflow_handoff.notifications.smtp import RequestMail
 
 FOREVER = 10_000
 AUTO_APPROVE = {"on_timeout": "auto_approve"}
@@ -191,12 +193,41 @@ def test_an_unannounced_request_does_not_approve_itself(approval, action, is_rem
     assert "Courier failed: ada (ConnectionError)" in str(approval.outcome.error)
 
 
-def test_a_message_to_people_counts_as_a_delivery(approval):
-    mail = Service()
-    notifiers = [Courier(down_until(FOREVER)), Courier(mail, people=["cleo"], signed=False)]
-    approval.start(notifiers=notifiers, response_timeout=3 * MINUTE, **AUTO_APPROVE)
+@pytest.mark.parametrize(
+    ("copy", "has_failure", "state"),
+    [
+        ({"people": ["cleo"]}, True, "failed"),
+        ({"people": ["cleo"]}, False, "success"),
+        ({"people": ["cleo", "ada"]}, True, "success"),
+        ({"people": ["cleo"], "shared": "team"}, True, "success"),
+    ],
+)
+@pytest.mark.parametrize("order", [1, -1])
+def test_a_copy_for_a_bystander_does_not_replace_a_failed_delivery(approval, copy, has_failure, state, order):
+    notifiers = [Courier(Service(), signed=False, **copy), *[Courier(down_until(FOREVER))] * has_failure]
+    approval.start(notifiers=notifiers[::order], response_timeout=3 * MINUTE, **AUTO_APPROVE)
     approval.wait_until(FOREVER)
-    assert (mail.messages, approval.outcome.state) == ([(0, "cleo", "asked")], "success")
+    assert approval.outcome.state == state
+
+
+@pytest.mark.parametrize("copies", [[], [Courier(Service(), people=["cleo"], signed=False)]])
+def test_a_timeout_does_not_approve_if_the_approver_has_no_address(approval, copies):
+    mail = Courier(Service())
+    mail.address_of = lambda person: None
+    approval.start(notifiers=[mail, *copies], response_timeout=3 * MINUTE, **AUTO_APPROVE)
+    approval.wait_until(FOREVER)
+    assert "no assignee has an address" in str(approval.outcome.error)
+
+
+def test_an_address_that_the_mail_server_refuses_is_not_notified(approval, monkeypatch):
+    """The message is not repeated, because the other address has it."""
+    with run_mail_server(refused=["gone@example.org"]) as (port, emails):
+        monkeypatch.setenv(*build_smtp_environment(port).popitem())
+        mail = RequestMail(shared="gone@example.org, team@example.org", base_url="https://airflow.example")
+        approval.start(notifiers=mail, response_timeout=600 * MINUTE, **AUTO_APPROVE)
+        assert "gone@example.org with status 550" in str(approval.state.undelivered)
+        approval.wait_until(FOREVER)
+    assert (len(emails), approval.outcome.state) == (1, "success")
 
 
 @pytest.mark.parametrize(
@@ -205,8 +236,8 @@ def test_a_message_to_people_counts_as_a_delivery(approval):
         ("ada (ConnectionError)", "2026-03-01T12:06:00Z", 1, "failed"),
         ("ada (channel_not_found)", None, 1, "failed"),
         ("ada (ConnectionError)", None, 2, "success"),
-        ("no assignee has an address", None, 1, "success"),
-        ("no person who may answer has an address", None, 1, "success"),
+        ("no assignee has an address", None, 1, "failed"),
+        ("no person who may answer has an address", None, 1, "failed"),
     ],
 )
 def test_an_unannounced_request_of_0_8_0_does_not_approve_itself(
@@ -221,7 +252,7 @@ def test_an_unannounced_request_of_0_8_0_does_not_approve_itself(
     assert (f"A notifier failed: {reason}" in str(approval.outcome.error)) == (state == "failed")
 
 
-@pytest.mark.parametrize("cause", ["custom notifier", "reminder", "vote", "retry", "no address", "rejects"])
+@pytest.mark.parametrize("cause", ["custom notifier", "reminder", "vote", "retry", "rejects"])
 def test_other_timeouts_apply_although_the_question_was_not_delivered(approval, cause):
     broken = Courier(down_until(FOREVER))
     arguments = {"notifiers": broken, "response_timeout": 3 * MINUTE, "retries": 1, **AUTO_APPROVE}
@@ -229,7 +260,6 @@ def test_other_timeouts_apply_although_the_question_was_not_delivered(approval, 
         "custom notifier": {"notifiers": [broken, Service().post]},
         "reminder": {"reminder_notifiers": Courier(Service()), "remind_after": MINUTE},
         "vote": {"assigned_users": ["ada", "bob"], "required_approvals": 2},
-        "no address": {"assigned_users": None},
         "rejects": {"on_timeout": "reject"},
     }.get(cause, {})
     approval.driver.try_number = 2 if cause == "retry" else 1

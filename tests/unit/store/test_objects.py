@@ -111,8 +111,9 @@ def test_another_user_can_read_a_file_if_the_umask_allows_it(root):
     assert list_files(root)[0].stat().st_mode & 0o777 == 0o644
 
 
-def test_an_empty_object_is_read_although_s3_refuses_its_range(connect):
-    connect.return_value.cat_file.side_effect = OSError(errno.EINVAL, "The range is not satisfiable")
+@pytest.mark.parametrize("error", [OSError(errno.EINVAL, "The range is not satisfiable"), RuntimeError(416)])
+def test_an_empty_object_is_read_although_stores_refuse_its_range(connect, error):
+    connect.return_value.cat_file.side_effect = error
     connect.return_value.size.return_value = 0
     assert objects.read_object(build_key(b""), 0) == b""
 
@@ -141,8 +142,9 @@ def test_an_unknown_connection_does_not_fall_back_on_other_credentials(connect, 
     connect.assert_not_called()
 
 
-def test_a_worker_needs_no_permission_to_read(connect):
-    connect.return_value.cat_file.side_effect = PermissionError("Access Denied")
+@pytest.mark.parametrize("error", [PermissionError("Access Denied"), OSError("Forbidden"), RuntimeError(403)])
+def test_a_worker_needs_no_permission_to_read(connect, error):
+    connect.return_value.cat_file.side_effect = error
     key = build_key(b"scan")
     objects.write_if_missing(key, b"scan")
     path = f"bucket/handoff/dag_id=dag/run_id=run/{key.sha256}"

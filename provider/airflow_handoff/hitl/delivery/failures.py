@@ -51,7 +51,7 @@ def record_failures(
     :param lacks_addresses: Whether a notifier had no address to send the question to.
     """
     previous = state.undelivered or Undelivered(reasons=())
-    is_unheard = state.digest not in state.notified.values()
+    is_unheard = state.digest not in state.informed.values()
     reasons = _describe_failures(failures)
     if is_unheard and not reasons:
         reasons = ("no assignee has an address",) if lacks_addresses else previous.reasons

@@ -14,6 +14,7 @@ _EFFECT_BY_OBSTACLE = {
     "objection": "the task fails, because an earlier answer was not counted",
     "rejected_before": "the task fails, because the same request was rejected before",
     "corrected_before": "the task fails, because the same request was corrected before",
+    "rejected_draft": "the task fails, because the same draft was rejected in an earlier round",
     "unannounced": "the task fails, because no user could be notified",
 }
 

@@ -15,7 +15,7 @@ from airflow_handoff.hitl.presentation.status import Ending, classify_answer, de
 from airflow_handoff.hitl.presentation.text import reveal_invisible
 from airflow_handoff.hitl.question import REJECT
 from airflow_handoff.hitl.replay import hash_name
-from airflow_handoff.hitl.timeouts import TimeoutObstacle, find_timeout_action
+from airflow_handoff.hitl.timeouts import TimeoutObstacle, find_timeout_action, uses_handoff_features
 
 if TYPE_CHECKING:
     from datetime import tzinfo
@@ -82,10 +82,7 @@ class EarlierDecision(NamedTuple):
 
     def find_timeout_obstacle(self, state: RequestState) -> TimeoutObstacle | None:
         """Return why the timeout of the pending request must not approve, if this decision is against it."""
-        uses_handoff_features = (
-            self.is_call or state.policy or state.held or state.files or state.signed_links
-        )
-        if not uses_handoff_features or not find_timeout_action(state).approves:
+        if not (self.is_call or uses_handoff_features(state)) or not find_timeout_action(state).approves:
             return None
         if not any(map(state.has_digest, self.opposed_digests)):
             return None

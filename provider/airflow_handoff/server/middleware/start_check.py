@@ -10,7 +10,7 @@ from collections import Counter
 from typing import Any
 
 from airflow_handoff._schema import keys
-from airflow_handoff._schema.envelopes import unwrap_mapping
+from airflow_handoff._schema.envelopes import strip_envelopes, unwrap_mapping
 from airflow_handoff.compat.executors import starts_containers
 from airflow_handoff.compat.versions import HAS_CLEAN_START_REJECTION
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
@@ -29,6 +29,8 @@ def check_start(exchange: Exchange) -> BufferedResponse:
     path = exchange.request.scope["path"]
     context = reply.parse_json() or {}
     # A task that resumes passed the check when it started, and its external job may be running.
+    if context.get("next_method") == keys.ASK_METHOD:
+        return _check_program_default(reply, context, path)
     if context.get("next_method"):
         kwargs = context.get("next_kwargs")  # Another provider's can be encrypted text.
         is_request = isinstance(kwargs, dict) and keys.STATE in unwrap_mapping(kwargs)
@@ -56,6 +58,27 @@ def check_start(exchange: Exchange) -> BufferedResponse:
     return reply.copy_with_json(
         {"detail": {"reason": "invalid_state", "message": reason, "previous_state": state}}, 409
     )
+
+
+def _check_program_default(reply: BufferedResponse, context: dict[str, Any], path: str) -> BufferedResponse:
+    """Replace the defaults that would overrule a user with the event of a timeout without defaults."""
+    kwargs = context.get("next_kwargs")
+    event = strip_envelopes(unwrap_mapping(kwargs).get("event")) if isinstance(kwargs, dict) else None
+    if not (isinstance(event, dict) and event.get("timedout")):
+        return reply
+    try:
+        from airflow_handoff.server.services.tasks import timeouts
+
+        explanation = timeouts.explain_program_obstacle(path.split("/")[-2])
+    except Exception:
+        log.exception("Could not check the timeout for %s", path)
+        return reply.copy_with_json({"detail": FAILURE_MESSAGE}, 503)
+    if not explanation:
+        return reply
+    stored_event = unwrap_mapping(unwrap_mapping(kwargs)["event"])  # This keeps its envelope.
+    stored_event.clear()
+    stored_event.update(error=explanation, error_type="timeout")
+    return reply.copy_with_json(context)
 
 
 def _offer_batches(reply: BufferedResponse, context: dict[str, Any]) -> BufferedResponse:

@@ -90,6 +90,7 @@ _CALLS_WITH_ARGUMENT: dict[str, Callable[[RequestRecord, str], Any]] = {
     ),
     Call.DRAFTS: lambda record, argument: drafts.read_drafts(record, *decode_json(argument)),
     Call.READ_BACK: lambda record, argument: object_reads.read_back(record, *decode_json(argument)),
+    Call.CHECK_FILE: lambda record, argument: request_files.check_file(record, *decode_json(argument)),
     Call.CURRENT_ATTEMPTS: lambda record, argument: {
         "states": attempts.read_current_states(record.dag_id, record.run_id, decode_json(argument))
     },

@@ -56,9 +56,10 @@ def serve_file(user: BaseUser, task_key: TaskKey, sha256: str, table: str | None
     ]
     snapshot, file = matches[0] if matches else _find_unlisted_object(user, task_key, sha256)
     if (content := request_files.read_file(record or task_key, file)) is None:
-        raise ApiError(404, f"{file.name!r} is no longer stored. Only its name, size and hash are left.")
+        raise ApiError(404, f"{file.name!r} cannot be read. Have its store checked.")
     if table is None:
-        return request_files.build_download_response(file.name, content)
+        is_attachment = snapshot is None or any(other.sha256 == sha256 for other in snapshot.attachments)
+        return request_files.build_download_response(file.name, content, is_attachment=is_attachment)
     tables = snapshots.parse_file_tables(snapshot, file, content)
     for audit_table in tables:
         if audit_table.field == table:

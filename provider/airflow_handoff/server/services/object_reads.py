@@ -5,10 +5,11 @@ from __future__ import annotations
 import logging
 from functools import partial
 
+from airflow_handoff._airflow.plugin_calls import FileCheck
 from airflow_handoff._store import objects
 from airflow_handoff._store.read_pool import DEADLINE_SECONDS, ReadPool
 from airflow_handoff._store.records import RequestRecord, TaskKey
-from airflow_handoff.hitl.files import OBJECT_LIMITS, File
+from airflow_handoff.hitl.files import HEAD_BYTES, OBJECT_LIMITS, File
 from airflow_handoff.server.errors import ApiError
 
 log = logging.getLogger(__name__)
@@ -24,34 +25,39 @@ class StoreOutage(ApiError):
         super().__init__(503, text, retry_after=10, code="file_store")
 
 
-def read_object(task_key: TaskKey, file: File) -> bytes | None:
+def read_object(task_key: TaskKey, file: File, head_sha256: str | None = None) -> bytes | None:
     """Return the verified content of an object, or ``None`` if it is missing or was changed.
 
+    :param head_sha256: The hash of its first ``HEAD_BYTES``, to read only those.
     :raises StoreOutage: If the store fails or is too slow.
     """
+    key = objects.ObjectKey(task_key.dag_id, task_key.run_id, file.sha256)
+    size = HEAD_BYTES if head_sha256 else _limit_size(file.size)
     try:
-        return _read_in_pool(task_key, file.sha256, file.size, DEADLINE_SECONDS)
+        return _POOL.run_read(partial(objects.read_object, key, size, head_sha256), DEADLINE_SECONDS)
     except objects.StoreUnavailable as error:
         log.error("Could not read an attachment of %s: %s", task_key, error)
         raise StoreOutage from error
 
 
-def read_back(record: RequestRecord, sha256: str, size: int, timeout: float) -> dict[str, str | None]:
+def read_back(record: RequestRecord, sha256: str, size: int, timeout: float) -> FileCheck:
     """Return the problem, if any, that keeps this server from reading an object that a task wrote."""
+    key = objects.ObjectKey(record.dag_id, record.run_id, sha256)
+
+    def is_intact() -> bool:  # A late result must not keep the content in memory.
+        return objects.read_object(key, _limit_size(size)) is not None
+
     try:
-        content = _read_in_pool(record.task_key, sha256, size, min(timeout, DEADLINE_SECONDS))
+        if _POOL.run_read(is_intact, min(timeout, DEADLINE_SECONDS), key=(record.ti_id, sha256)):
+            return FileCheck(problem=None)
     except objects.StoreUnavailable as error:
-        return {"problem": str(error)}
-    if content is not None:
-        return {"problem": None}
-    return {
-        "problem": f"It is missing in {objects.Location.from_settings()}. Give workers and API servers the "
+        return FileCheck(problem=str(error), is_slow=isinstance(error, objects.StoreTooSlow))
+    return FileCheck(
+        problem=f"It is missing in {objects.Location.from_settings()}. Give workers and API servers the "
         "same [handoff] files_path, and check that a directory is shared between them."
-    }
+    )
 
 
-def _read_in_pool(task_key: TaskKey, sha256: str, size: int, timeout: float) -> bytes | None:
-    key = objects.ObjectKey(task_key.dag_id, task_key.run_id, sha256)
-    # The size comes from a task, and must not make this process load more than the limit.
-    bounded_size = max(0, min(size, OBJECT_LIMITS.file_bytes))
-    return _POOL.run_read(partial(objects.read_object, key, bounded_size), timeout)
+def _limit_size(size: int) -> int:
+    """The size comes from a task, and must not make this process load more than the limit."""
+    return max(0, min(size, OBJECT_LIMITS.file_bytes))

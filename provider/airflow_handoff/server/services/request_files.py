@@ -11,6 +11,7 @@ from urllib.parse import quote
 
 from starlette.responses import Response
 
+from airflow_handoff._airflow.plugin_calls import FileCheck
 from airflow_handoff._schema import entries, formats
 from airflow_handoff._store import audit_log, file_contents
 from airflow_handoff._store.records import RequestRecord, TaskKey
@@ -44,23 +45,46 @@ class FileReader:
     def __init__(self, *, has_outage: bool = False) -> None:
         self._has_outage = has_outage
 
-    def read_file(self, source: RequestRecord | TaskKey, file: File) -> bytes | None:
-        """See :func:`read_file`."""
-        is_object = False
-        for copy in _iter_copies(source, file.sha256):
-            content = unpack_content(copy.data, file.sha256) if copy.data else None
-            if content is not None:
-                return content
-            is_object = is_object or copy.stored_object is not None
-        if not is_object:
-            return None
+    def read_file(
+        self, source: RequestRecord | TaskKey, file: File, *, needs_only_head: bool = False
+    ) -> bytes | None:
+        """See :func:`read_file`.
+
+        :param needs_only_head: Whether the first ``HEAD_BYTES`` suffice, if they have a hash of their own.
+        """
+        copy = _find_copy(source, file.sha256)
+        if not isinstance(copy, file_contents.StoredCopy):
+            return copy
         if self._has_outage:
             raise StoreOutage
+        head_sha256 = copy.head_sha256 if needs_only_head else None
         try:
-            return object_reads.read_object(_get_task_key(source), file)
+            return object_reads.read_object(_get_task_key(source), file, head_sha256)
         except StoreOutage:
             self._has_outage = True
             raise
+
+
+def check_file(record: RequestRecord, sha256: str, size: int, timeout: float) -> FileCheck:
+    """Tell a task whether approvers can open one of its files."""
+    copy = _find_copy(record, sha256)
+    if isinstance(copy, file_contents.StoredCopy):
+        return object_reads.read_back(record, sha256, size, timeout)
+    if copy is None:
+        return FileCheck(problem="The database has no intact copy of it.", is_final=True)
+    return FileCheck(problem=None)
+
+
+def _find_copy(source: RequestRecord | TaskKey, sha256: str) -> bytes | file_contents.StoredCopy | None:
+    """Return the verified content from the database, or else the record of an object."""
+    object_record = None
+    for copy in _iter_copies(source, sha256):
+        content = unpack_content(copy.data, sha256) if copy.data else None
+        if content is not None:
+            return content
+        if object_record is None and copy.stored_object is not None:
+            object_record = copy
+    return object_record
 
 
 def _iter_copies(source: RequestRecord | TaskKey, sha256: str) -> Iterator[file_contents.StoredCopy]:
@@ -135,11 +159,16 @@ def format_disposition(disposition: str, name: str) -> str:
     return f"{disposition}; filename=\"{ascii_name}\"; filename*=UTF-8''{encoded_name}"
 
 
-def build_download_response(name: str, content: bytes) -> Response:
-    """Return a response that browsers save, and never display or run."""
+def build_download_response(name: str, content: bytes, *, is_attachment: bool = False) -> Response:
+    """Return a response that browsers save, and never display or run.
+
+    :param is_attachment: Whether to keep Airflow from compressing it, which can block its event loop.
+    """
     headers = {
         "content-disposition": format_disposition("attachment", name),
         "x-content-type-options": "nosniff",
         "cache-control": "no-store",
     }
+    if is_attachment:
+        headers["content-encoding"] = "identity"
     return Response(content, media_type="application/octet-stream", headers=headers)

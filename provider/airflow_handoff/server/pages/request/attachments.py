@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.approvers import join_with_and
-from airflow_handoff.hitl.files import File
+from airflow_handoff.hitl.files import HEAD_BYTES, File
 from airflow_handoff.hitl.presentation.field_changes import BEFORE_FILE_NAME
 from airflow_handoff.hitl.presentation.prose import Prose, describe_whitespace
 from airflow_handoff.hitl.presentation.text import reveal_invisible
@@ -23,6 +23,7 @@ from airflow_handoff.server.services.object_reads import StoreOutage
 _MAX_TEXT_LINES = 200
 _MAX_TEXT_CHARS = 40_000
 _MAX_COMPARED_CHARS = 400_000
+_MAX_BYTES_PER_CHAR = 4
 #: Formats whose source would tell an approver nothing.
 _DOCUMENT_START = re.compile(r"\s*(<\?xml[^>]*>\s*)?<(!doctype|html|svg)", re.IGNORECASE)
 _BINARY_BYTE = re.compile(rb"[\x00-\x08\x0e-\x19]")
@@ -67,33 +68,20 @@ class PlacedFiles(NamedTuple):
     listed: Sequence[Preview]
 
 
-class FileProblem(NamedTuple):
-    """Why only a rejection would be accepted.
-
-    :param is_temporary: Whether the files may be readable again later.
-    """
-
-    text: str
-    is_temporary: bool
-
-
-def find_file_problem(
-    previews: Sequence[Preview], options: Sequence[str], *, lacks_rows: bool
-) -> FileProblem | None:
+def find_file_problem(previews: Sequence[Preview], options: Sequence[str], *, lacks_rows: bool) -> str | None:
     """Return what to say beside the buttons if the table or an attachment cannot be read."""
     action = "approved" if APPROVE in options else "answered"
     missing_names = [f"“{preview.name}”" for preview in previews if preview.is_missing]
     if lacks_rows:
         missing_names.append("its table")
     if missing_names:
-        verb = "is" if len(missing_names) == 1 else "are"
-        remedy = "Reject it, or clear its task" if REJECT in options else "Clear its task"
-        cause = f"{join_with_and(missing_names)} {verb} no longer stored"
-        text = f"This request cannot be {action}, because {cause}. {remedy} to ask again."
-        return FileProblem(text, is_temporary=False)
+        remedy = "reject the request, or clear its task" if REJECT in options else "clear the task"
+        return (
+            f"This request cannot be {action}, because {join_with_and(missing_names)} cannot be read. Have "
+            f"the store checked. Only after a loss, {remedy} to ask again."
+        )
     if any(preview.is_unavailable for preview in previews):
-        text = f"This request cannot be {action} now, because the storage for its attachments is unavailable."
-        return FileProblem(text, is_temporary=True)
+        return f"This request cannot be {action} now, because the storage for its attachments is unavailable."
     return None
 
 
@@ -105,14 +93,32 @@ def build_previews(
     :param error: Why the user's answer was not accepted.
     """
     reader = request_files.FileReader(has_outage=isinstance(error, StoreOutage))
+    # The refused answer has verified whole files, so the page must agree with it.
+    reads_all = error is not None and error.code == "file_missing"
     previews = []
     for position, file in enumerate(attachments):
         preview = Preview(file, reveal_invisible(file.name), position)
         try:
-            previews.append(_add_content(preview, reader.read_file(record, file)))
+            previews.append(_add_content(preview, _read_shown_part(reader, record, file, reads_all)))
         except StoreOutage:
             previews.append(preview._replace(is_unavailable=True))
     return previews
+
+
+def _read_shown_part(
+    reader: request_files.FileReader, record: RequestRecord, file: File, reads_all: bool
+) -> bytes | None:
+    """Return at least as much of a file as its preview needs."""
+    if reads_all or _may_be_compared(file):
+        return reader.read_file(record, file)
+    head = reader.read_file(record, file, needs_only_head=True)
+    if head is not None and len(head) < file.size and media.needs_trailer(head):
+        return reader.read_file(record, file)
+    return head
+
+
+def _may_be_compared(file: File) -> bool:
+    return file.name.lower() == DIFF_FILE_NAME and file.size <= _MAX_BYTES_PER_CHAR * _MAX_COMPARED_CHARS
 
 
 def _add_content(preview: Preview, data: bytes | None) -> Preview:
@@ -120,7 +126,8 @@ def _add_content(preview: Preview, data: bytes | None) -> Preview:
         return preview._replace(is_missing=True)
     media_type = media.detect_media_type(data, preview.file.name)
     if media_type is None:
-        return _add_text_preview(preview, data)
+        shown_data = data if _may_be_compared(preview.file) else data[:HEAD_BYTES]
+        return _add_text_preview(preview._replace(is_partial=len(shown_data) < preview.file.size), shown_data)
     if media_type == media.PDF:
         return preview._replace(viewer="pdf")
     return preview._replace(viewer=media_type.partition("/")[0])
@@ -157,7 +164,7 @@ def _drop_blank_lines(old: str, new: str) -> tuple[str, str]:
 
 def _add_prose_preview(preview: Preview, text: str) -> Preview:
     text = text.replace("\r\n", "\n").strip("\n")  # Outer line breaks would be spelled out.
-    is_partial = len(text) > _MAX_TEXT_CHARS
+    is_partial = preview.is_partial or len(text) > _MAX_TEXT_CHARS
     excerpt = text[:_MAX_TEXT_CHARS].rstrip() if is_partial else text
     lines = [(Prose(excerpt).reveal_hidden(), "")]
     return preview._replace(
@@ -174,7 +181,7 @@ def _add_text_preview(preview: Preview, data: bytes) -> Preview:
         return preview
     has_text_name = name.endswith((".txt", ".csv"))
     try:
-        text = data.decode(_detect_encoding(data))
+        text = codecs.getincrementaldecoder(_detect_encoding(data))().decode(data, not preview.is_partial)
     except ValueError:
         return preview._replace(has_other_encoding=has_text_name or not _BINARY_BYTE.search(data))
     if "\0" in text:  # UTF-16 without a byte order mark can be valid UTF-8.
@@ -183,7 +190,7 @@ def _add_text_preview(preview: Preview, data: bytes) -> Preview:
         return preview
     if name.endswith(".txt"):
         return _add_prose_preview(preview, text)
-    if name == DIFF_FILE_NAME and len(text) <= _MAX_COMPARED_CHARS:
+    if name == DIFF_FILE_NAME and not preview.is_partial and len(text) <= _MAX_COMPARED_CHARS:
         preview = preview._replace(hunks=[_drop_blank_lines(*hunk) for hunk in parse_hunks(text)])
     is_diff = name.endswith((".diff", ".patch"))
     excerpt = text[:_MAX_TEXT_CHARS]
@@ -199,6 +206,5 @@ def _add_text_preview(preview: Preview, data: bytes) -> Preview:
             )
         else:
             styled_lines.append((reveal_invisible(line, block=True), ""))
-    return preview._replace(
-        lines=styled_lines, is_partial=len(lines) > _MAX_TEXT_LINES or len(text) > _MAX_TEXT_CHARS
-    )
+    is_partial = preview.is_partial or len(lines) > _MAX_TEXT_LINES or len(text) > _MAX_TEXT_CHARS
+    return preview._replace(lines=styled_lines, is_partial=is_partial)

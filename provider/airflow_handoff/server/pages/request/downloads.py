@@ -38,7 +38,7 @@ def serve_download(request: StoredRequest, form_data: forms.FormData) -> Respons
     data = request_files.read_file(request.record, attachment)
     if data is None:
         raise ApiError(404, _GONE_MESSAGE)
-    return request_files.build_download_response(attachment.name, data)
+    return request_files.build_download_response(attachment.name, data, is_attachment=True)
 
 
 def _load_displayed_rows(

@@ -44,6 +44,12 @@ def detect_media_type(data: bytes, name: str = "") -> str | None:
     return PDF if _is_pdf_with_leading_bytes(data, name) else None
 
 
+def needs_trailer(head: bytes) -> bool:
+    """Return whether the type of a file that begins with *head* can depend on its end."""
+    header = _PDF_HEADER.search(head[:_PDF_MARGIN_BYTES])
+    return header is not None and header.start() > 0
+
+
 def _is_pdf_with_leading_bytes(data: bytes, name: str) -> bool:
     """Require two of three signs, because a text can quote a header and an archive can contain a PDF."""
     header = _PDF_HEADER.search(data[:_PDF_MARGIN_BYTES])
@@ -69,10 +75,10 @@ def serve_attachment(request: StoredRequest, sha256: str, request_headers: Mappi
         raise ApiError(404, "The request does not have this file. Reload the request.")
     data = request_files.read_file(request.record, file)
     if data is None:
-        raise ApiError(404, "This file is no longer stored.")
+        raise ApiError(404, "This file cannot be read. Have its store checked.")
     media_type = detect_media_type(data, file.name)
     if media_type is None:
-        return request_files.build_download_response(file.name, data)
+        return request_files.build_download_response(file.name, data, is_attachment=True)
     headers = {
         "content-disposition": request_files.format_disposition("inline", file.name),
         "accept-ranges": "bytes",  # Players need ranges to seek.

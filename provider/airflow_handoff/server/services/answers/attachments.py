@@ -37,10 +37,10 @@ def needs_files(answer: Answer) -> bool:
 
 
 def build_missing_file_error(names: str) -> ApiError:
-    """Return the error for an answer to a request that has lost these files."""
+    """Return the error for an answer to a request that cannot show these files."""
     return ApiError(
         409,
-        f"The stored copy of {names} was deleted or changed, so this answer cannot be accepted. Reject the "
-        "request, or clear its task to ask again.",
+        f"The stored copy of {names} cannot be read, so this answer cannot be accepted. Have the store "
+        "checked, and try again. If the copy is lost, reject the request, or clear its task to ask again.",
         code="file_missing",
     )

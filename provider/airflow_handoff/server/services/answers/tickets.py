@@ -30,7 +30,7 @@ log = logging.getLogger(__name__)
 #: Seconds for which a ticket outlasts the longest wait, so that a retry finds it.
 RETRY_WINDOW_SECONDS = 15.0
 #: The errors that turn away an answer through no fault of its user.
-_TURNED_AWAY_CODES = ("paused", "dag_gone", "asked_again", "file_store")
+_TURNED_AWAY_CODES = ("paused", "dag_gone", "asked_again", "file_store", "file_missing")
 
 
 class QueuePlace:

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 def may_withdraw(request: StoredRequest, user: BaseUser) -> bool:
     """Return whether *user* triggered the request's Dag run and may edit its tasks."""
     record = request.record
-    requester = identity.identify_requester(record)
+    requester = identity.identify_requester(record, is_for_exclusion=False)
     is_requester = record.started_by == user.get_name()
     if requester.candidates:  # Accounts are more reliable than the name that Airflow recorded.
         is_requester = requester.could_be_user(user)

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
+from airflow_handoff._schema import keys
 from airflow_handoff._store import dags, records
 from airflow_handoff.server.known_dags import suppress_errors_without_approvals
-
-#: The method with which Handoff's SDKs resume after ``ask_human``.
-_ASK_METHOD = "handoff_sdk.ask_human"
 
 
 def is_asking_program(ti: Any) -> bool:
@@ -16,7 +14,7 @@ def is_asking_program(ti: Any) -> bool:
 
     It need not be waiting. Otherwise a user could mark it as failed first, or after a rejection.
     """
-    if ti.next_method == _ASK_METHOD:
+    if ti.next_method == keys.ASK_METHOD:
         return True
     if not ti.try_number:
         return False

@@ -22,6 +22,8 @@ from airflow_handoff.server.services.audit import reading
 MAX_ENTRIES = 5_000
 #: The entry for a new run can be this much younger than the run's task instances.
 _CLOCK_SLACK = timedelta(seconds=1)
+#: The first entry of an attempt can be this much younger than its start date, which the worker reports.
+_START_SLACK = timedelta(minutes=1)
 
 
 def read_attempt_entries(
@@ -62,6 +64,20 @@ def read_attempts_info(record: RequestRecord) -> AttemptsInfo:
             entry.details.status != "progress" and entry.details.iteration == record.iteration
             for entry in queued_entries
         ),
+    )
+
+
+def has_incomplete_log(record: RequestRecord) -> bool:
+    """Return whether the task was retried, and the audit log does not reach back to its first try."""
+    earlier = attempts.read_attempts(record).current[:-1] if record.try_number > 1 else ()
+    start_dates = [attempt.start_date for attempt in earlier if attempt.start_date]
+    if not start_dates:
+        return False
+    created_at = keys.decode_earliest_creation_time([attempt.id for attempt in earlier])
+    # The log can be cleaned for one Dag, but a Dag need not have an entry before its first task starts.
+    return not (
+        audit_log.is_complete_since(created_at + _CLOCK_SLACK)
+        and audit_log.is_complete_since(min(start_dates) + _START_SLACK, record.dag_id)
     )
 
 

@@ -135,12 +135,17 @@ class Requester(NamedTuple):
         )
 
 
-def identify_requester(record: RequestRecord) -> Requester:
-    """Identify the requester of a task's Dag run. Blocks on the database."""
+def identify_requester(record: RequestRecord, *, is_for_exclusion: bool = True) -> Requester:
+    """Identify the requester of a task's Dag run. Blocks on the database.
+
+    :param is_for_exclusion: Whether to search all Dags for former owners of the name, even if no user has
+        triggered the run.
+    """
     name = record.started_by
     if not name:
         return Requester((), is_user=False)
     if account := requesters.read_requester(record):
         return Requester((Account(**account),), is_user=True)
-    candidates = accounts.find_accounts_by_name(name, requesters.find_usernames_by_display_name(name))
-    return Requester(tuple(candidates), is_user=record.triggered_by in ("ui", "rest_api"))
+    is_user = record.triggered_by in ("ui", "rest_api")
+    usernames = requesters.find_usernames_by_display_name(name) if is_user or is_for_exclusion else ()
+    return Requester(tuple(accounts.find_accounts_by_name(name, usernames)), is_user)

@@ -1,0 +1,48 @@
+"""Whether a request whose task could not resume may try again later."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime, timedelta
+from typing import Any
+
+from airflow_handoff._schema import keys
+from airflow_handoff._schema.envelopes import strip_envelopes
+from airflow_handoff.exceptions import HandoffError
+from airflow_handoff.hitl import events
+from airflow_handoff.hitl.question import Answer
+from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.timeouts import find_timeout_action
+from airflow_handoff.hitl.validation import Accepted
+from airflow_handoff.hitl.verdict import Approved, Rejected, evaluate_event
+
+
+def may_start_late(next_method: str, next_kwargs: Any, starts_at: datetime, margin: timedelta) -> bool:
+    """Return whether a task has a request, and a start at *starts_at* would not apply its timeout.
+
+    While no task can start, usually nobody can answer either.
+
+    :param margin: How much later the task may start. It counts only if the timeout would continue the run.
+    """
+    kwargs = strip_envelopes(next_kwargs)
+    event = kwargs.get("event") if isinstance(kwargs, Mapping) else None
+    if not isinstance(event, Mapping):
+        return False
+    if next_method == keys.ASK_METHOD:  # A program has no timer besides its deadline.
+        return "error" not in event and not event.get("timedout")
+    try:
+        state = RequestState.from_kwargs(kwargs, plain=True)
+    except (HandoffError, ValueError):  # Its deadline is unknown.
+        return False
+    if state is None:
+        return False
+    if state.deadline is None or _is_decided(state, events.parse_event(event, state), starts_at):
+        return True
+    return starts_at + (margin if find_timeout_action(state).continues else timedelta()) < state.deadline
+
+
+def _is_decided(state: RequestState, event: events.ResumeEvent, now: datetime) -> bool:
+    if not isinstance(event, Answer):
+        return isinstance(event, events.Withdrawn)
+    decision = evaluate_event(state, event, event.responded_at or now)
+    return isinstance(decision, (Accepted, Approved, Rejected))
