@@ -119,3 +119,17 @@ def test_key_replaces_what_the_function_has_pushed(airflow):
     run = Payments(airflow, lambda: task.approval(task_id="review", edit=True)(compute)() >> pull("table"))
     run.answer("review", "Approve", table="b")
     assert run.paid == [["b"]]
+
+
+@pytest.mark.parametrize(
+    ("rule", "paid"), [("none_failed_min_one_success", []), ("none_failed", ["rm /data/None"])]
+)
+def test_join_formats_a_rejected_key_only_if_it_is_meant_to_run(airflow, rule, paid):
+    def build():
+        result = review()
+        join = Query(task_id="remove", sql=f"rm /data/{result['table']}", trigger_rule=rule)
+        [result >> add_step("prepare"), add_step("other")] >> join
+
+    run = Payments(airflow, build)
+    run.answer("review", "Reject")
+    assert (run.state("remove"), run.paid) == ("success" if paid else "failed", paid)

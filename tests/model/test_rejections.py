@@ -189,6 +189,19 @@ def test_input_is_paid_only_if_nobody_has_corrected_it(airflow, value, state, pa
     assert (run.state("review"), run.paid) == (state, paid)
 
 
+@pytest.mark.parametrize("is_formatted", [False, True])
+def test_correction_is_lost_in_an_f_string_and_beside_a_reader_of_the_votes(airflow, is_formatted):
+    def build():
+        amount = total()
+        result = review.override(edit=True)(amount)
+        result >> pay(f"pay {amount}" if is_formatted else amount)
+        task(task_id="notify")(lambda votes: None)(result["votes"])
+
+    run = Payments(airflow, build)
+    run.answer("review", "Approve", value=399)
+    assert (run.state("review"), run.paid) == ("failed", [])
+
+
 # -- Replaced items
 
 

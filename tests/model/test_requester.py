@@ -133,5 +133,7 @@ def test_the_page_of_a_run_from_the_command_line_does_not_search_other_dags(airf
         by_cli = {"triggered_by": DagRunTriggeredByType.CLI, "triggering_user_name": "root"}
         session.execute(update(DagRun).filter_by(dag_id=run.dag_id).values(**by_cli))
     searches = []
-    monkeypatch.setattr(requesters, "find_usernames_by_display_name", lambda name: searches.append(name) or ())
+    monkeypatch.setattr(
+        requesters, "find_usernames_by_display_name", lambda name: searches.append(name) or ()
+    )
     assert (run.open("ada").status, searches) == (200, [])

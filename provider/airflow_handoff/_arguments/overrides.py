@@ -133,5 +133,7 @@ def is_restriction(name: str, value: object) -> bool:
         return value is True
     if name in ("assigned_users", "distinct_from"):
         return isinstance(value, str | list | tuple | Mapping | XComArg) and bool(value)
+    if name == "groups" and isinstance(value, Mapping):
+        return bool(value) and all(isinstance(count, int) or count == "all" for count in value.values())
     items = value if isinstance(value, list | tuple) else [value]
     return name in ("groups", "policy") and any(isinstance(item, Group | ApprovalPolicy) for item in items)

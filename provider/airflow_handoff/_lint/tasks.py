@@ -172,9 +172,16 @@ def find_source_ids(values: list[Any]) -> set[str]:
     return {source.task_id for source, _ in XComArg.iter_xcom_references(values)}
 
 
-def may_read_output(task: Operator, source_id: str) -> bool:
-    """Return whether a task takes an XCom of another, or its templates or its code may pull one."""
-    values = list_inputs(task)
+def may_read_output(task: Operator, source_id: str, *, ignored_key: str | None = None) -> bool:
+    """Return whether a task takes an XCom of another, or its templates or its code may pull one.
+
+    :param ignored_key: A key that does not count as an argument.
+    """
+    values = [
+        value
+        for value in list_inputs(task)
+        if not (ignored_key and isinstance(value, XComArg) and getattr(value, "key", None) == ignored_key)
+    ]
     if source_id in find_source_ids(values):
         return True
     for pulls in (templates.find_pulls(task.dag, value) for value in values if task.dag):

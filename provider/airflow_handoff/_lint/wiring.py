@@ -9,10 +9,11 @@ from typing import TYPE_CHECKING
 from airflow.sdk import BaseOperator
 
 from airflow_handoff._arguments.effective import get_enforced_arguments, get_operator_class
-from airflow_handoff._lint import code, pulls, tasks
+from airflow_handoff._lint import code, pulls, tasks, templates
 from airflow_handoff._lint.tasks import Problems, RequestTask
 from airflow_handoff._request import dagchecks
 from airflow_handoff._request.arguments import is_literal, is_template
+from airflow_handoff._schema.keys import XCom
 from airflow_handoff._text import abbreviate_names
 from airflow_handoff.compat.structure import MappedOperator, list_expand_inputs
 from airflow_handoff.hitl.policy_fields import CONTINUE
@@ -134,7 +135,8 @@ def find_uncorrected_inputs(request: RequestTask) -> Problems:
     unvisited = sorted(request.task.downstream_task_ids.difference(reject_ids))
     for name in unvisited:
         task = request.dag.task_dict[name]
-        if task.trigger_rule in _REPORTING_RULES or tasks.may_read_output(task, request.task_id):
+        reads_result = tasks.may_read_output(task, request.task_id, ignored_key=XCom.VOTES)
+        if task.trigger_rule in _REPORTING_RULES or reads_result:
             continue
         if (
             input_ids & _find_input_ids(task)
@@ -153,7 +155,7 @@ def may_pass_on_result(request: RequestTask) -> bool:
     """Return whether a later task, or a Dag that an asset starts, can read the result of a request."""
     later_tasks = request.task.get_flat_relatives(upstream=False)
     return bool(request.task.outlets) or any(
-        tasks.may_read_output(task, request.task_id) for task in later_tasks
+        tasks.may_read_output(task, request.task_id, ignored_key=XCom.VOTES) for task in later_tasks
     )
 
 
@@ -168,7 +170,9 @@ def _shares_list(task: Operator, approval: Operator) -> bool:
 def _find_input_ids(task: Operator) -> set[str]:
     """Return the tasks whose results a task takes, as arguments of its function if it has one."""
     values = [value for value in tasks.list_inputs(task, _FUNCTION_ARGUMENTS) if value is not None]
-    return tasks.find_source_ids(values or tasks.list_inputs(task))
+    values = values or tasks.list_inputs(task)
+    pulled_ids = (templates.find_pulls(task.dag, value).task_ids for value in values if task.dag)
+    return tasks.find_source_ids(values).union(*pulled_ids)
 
 
 def _list_reviewed_constants(task: Operator) -> list[object]:

@@ -22,7 +22,9 @@ class HumanRejected(HandoffError, AirflowFailException, HITLRejectException):
     """
 
     def __init__(self, approval_key: str, respondent: str | None = None) -> None:
-        super().__init__(f"{respondent or 'An approver'} rejected {approval_key!r}.")
+        super().__init__(
+            f"{respondent} rejected {approval_key!r}." if respondent else f"{approval_key!r} was rejected."
+        )
         self.approval_key = approval_key
         self.respondent = respondent
 

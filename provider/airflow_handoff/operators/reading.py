@@ -5,10 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from airflow_handoff._arguments.effective import get_argument
 from airflow_handoff._request.dagchecks import runs_beside
 from airflow_handoff._request.errors import WiringError
+from airflow_handoff._schema.keys import XCom
 from airflow_handoff.compat import references
 from airflow_handoff.findings import is_finding_ignored
+from airflow_handoff.hitl.policy_fields import CONTINUE
 from airflow_handoff.hitl.question_parts import COMMENT
 from airflow_handoff.operators import outputs
 from airflow_handoff.suggestions import format_suggestion
@@ -44,7 +47,24 @@ class ResultReader:
                 f"{reader_id} reads {self._describe()} without waiting for it, because an f-string creates "
                 f"no edge. Add `{source_id} >> {reader_id}`."
             )
-        return self.read_value()
+        value = self.read_value()
+        if value is None and self._joins_after_rejection():
+            raise WiringError(
+                f"{reader_id} would format None as {self._describe()}, because {source_id} was rejected. "
+                "If it should run after a rejection, give it the trigger rule none_failed."
+            )
+        return value
+
+    def _joins_after_rejection(self) -> bool:
+        """Return whether only another parent lets the task run. It may expect to need the request too."""
+        if self._is_callback or self._reader.trigger_rule != "none_failed_min_one_success":
+            return False
+        if is_finding_ignored(self._reader, "runs-after-rejection") or self._pull("return_value"):
+            return False
+        on_reject = str(get_argument(self._source, "on_reject"))
+        if on_reject == CONTINUE or on_reject.startswith("branch:"):
+            return False
+        return any(record.get("outcome") == "rejected" for record in self._pull(XCom.OUTCOME))
 
     def read_value(self) -> Any:
         """Return the value, or a list of them if the task reads several instances of the request.

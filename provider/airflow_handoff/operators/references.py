@@ -19,7 +19,10 @@ class ResultReference(PlainXComArg):
         self.path = path
 
     def __getitem__(self, item: str) -> ResultReference:
-        PlainXComArg(self.operator)[item]  # It refuses other types.
+        if not isinstance(item, str):
+            raise ValueError(
+                f"A key must be a string, got {item!r}. Pass a list to a task, and index it there."
+            )
         if item == "return_value" and not self.path:
             return self
         return ResultReference(self.operator, (*self.path, item))
@@ -33,6 +36,14 @@ class ResultReference(PlainXComArg):
     def __str__(self) -> str:
         arguments = ", ".join(map(repr, (self.operator.task_id, *self.path)))
         return f"{{{{ macros.handoff.result({arguments}) }}}}"
+
+    def __format__(self, format_spec: str) -> str:
+        if format_spec:
+            raise TypeError(
+                f"Cannot apply the format {format_spec!r} before {self.operator.task_id} has a result. "
+                "Pass the value to a task, and format it there."
+            )
+        return str(self)
 
     def resolve(self, context: Mapping[str, Any]) -> Any:
         """Return the result, or the value of its key."""

@@ -121,7 +121,7 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
         outputs.push_keys(self, context, result, records={})
         if is_approved:
             return result
-        self._stop_work(context, result, f"A count of {approved} of {total}")
+        self._stop_work(context, result, f"With {approved} of {total} approved, the summary")
         return result
 
     def _stop_work(self, context: Context, result: dict[str, Any], cause: str) -> None:

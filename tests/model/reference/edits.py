@@ -80,6 +80,7 @@ EDITS = (
 def list_edits(nodes, node):
     """Return the edits that leave a valid Dag."""
     is_inner = node.parents and any(node.name in one.parents for one in nodes)
+    follows_setup = any(one.kind == "setup" and one.name in node.parents for one in nodes)
     applies = {
         add_input: not node.is_mapped,
         add_after: not node.expand and node.kind not in BRANCHES,
@@ -88,7 +89,7 @@ def list_edits(nodes, node):
         remove: is_inner and not node.expand and node.kind not in BRANCHES,
         # After a clear, a group within a mapped group can make Airflow 3.4 raise ReferenceError by itself.
         move_into_group: not node.group,
-        change_trigger_rule: node.parents and not node.is_mapped,
+        change_trigger_rule: node.parents and not node.is_mapped and not follows_setup,
         change_question: node.asks and "body" not in node.expand and not node.model,
         change_model: node.model == "plain",
     }

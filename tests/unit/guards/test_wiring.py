@@ -278,6 +278,7 @@ SLIPS = {
         create_subclass(allow_self_approval=False).partial(task_id="ask").expand(subject=["A"])
     ),
     "default": lambda: ask(default_args={"required_approval": 2}),
+    "groups": lambda: ask(default_args={"group": {"finance": 1}}),
     "default of a group": lambda: ask_in_group({"assigned_user": "ada"}),
     "default of a mapped task": lambda: ApprovalOperator.partial(
         task_id="ask", default_args={"required_approval": 2}
