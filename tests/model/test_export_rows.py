@@ -109,7 +109,7 @@ def test_table_is_exported_and_downloaded_after_the_run_is_deleted(airflow, cli,
         for url, label in re.findall(r'href="([^"]*/files/[^"]*)"[^>]*>([^<]*)', page)
     }
     assert list(links) == ["Proposed rows (400) as CSV", "Released rows (399) as CSV", "query.sql"]
-    assert "statement.pdf No longer stored" in strip_markup(page)
+    assert "statement.pdf Cannot be read" in strip_markup(page)
     content = airflow.call("ada", "GET", links["Released rows (399) as CSV"]).content.decode("utf-8-sig")
     assert [Decimal(row["amount"]) for row in csv.DictReader(io.StringIO(content))] == [
         one.amount for one in paid.invoices

@@ -110,6 +110,12 @@ TESTS = {
     "`default_args` has `options`": "tests/unit/operators/test_site_settings.py::test_every_way_has_the",
     "A request is created": "test_notifiers_run_before_the_request_is_stored",
     "A rejection or branch sets": "test_a_rejection_or_branch_returns_the_answer",
+    "An approval with `outlets`": "tests/unit/guards/test_wiring.py::test_rejection_emits_no_asset_event",
+    "A task reads a key": "tests/unit/results/test_result_keys.py::test_the_keys_of_an_answer_arrive",
+    "A request has a downstream": "tests/model/test_keys.py::test_keys_cost_one_call",
+    "A task takes the operator": "tests/unit/guards/test_wiring.py::test_task_that_takes_the_operator",
+    "A subclass has a class": "tests/unit/guards/test_wiring.py::test_ignored_restriction_fails",
+    "During a run, an edit": "tests/model/test_rejections.py::test_replaced_item_inherits_no_approval",
     "A task reads `responded_by_user": "tests/model/test_identity.py::test_the_result_has_the_username",
     "A link to the request": "test_a_link_keeps_the_path_and_encodes_ids",
 }
