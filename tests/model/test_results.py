@@ -235,7 +235,9 @@ def test_without_snapshots_a_correction_records_only_the_submitted_value(airflow
 
 def test_a_corrected_secret_is_masked(airflow, teams):
     """Messages and the timeline say that it changed, and only its input shows it."""
-    run = Approval(airflow, {"user": "svc", "password": "hunter2"}, edit=True, required_approvals=2)
+    run = Approval(
+        airflow, {"user": "svc", "password": "hunter2"}, edit=["user", "password"], required_approvals=2
+    )
     for user in ("bob", "ada"):
         run.answer("ask", "Approve", user=user, password="tr0ub4dor")
     sent = [part.get_content() for email in airflow.emails for part in email.iter_parts()]

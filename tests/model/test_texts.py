@@ -108,7 +108,7 @@ def test_the_log_says_that_markdown_needs_a_text_result(airflow, capfd):
 
 @pytest.mark.full
 def test_a_correction_that_a_mask_hides_says_changed(airflow):
-    run = Review(airflow, {"secret_note": LETTER}, edit=True)
+    run = Review(airflow, {"secret_note": LETTER}, edit=["secret_note"])
     run.approve("ada", secret_note=CORRECTED)
     for url in (run.url, run.url.replace("answer", "record")):
         text = run.open("admin", url).text

@@ -29,6 +29,7 @@ from airflow_handoff._results.values import is_frame
 from airflow_handoff.compat import secrets
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.files import File
+from airflow_handoff.hitl.masking import mask_passwords
 from airflow_handoff.hitl.presentation.field_changes import BEFORE_FILE_NAME
 from airflow_handoff.hitl.presentation.unified_diff import DIFF_FILE_NAME, build_unified_diff
 from airflow_handoff.hitl.question import MAX_INPUT_BYTES
@@ -217,6 +218,12 @@ class _ProposalBuilder:
             return {}, tuple(read_only)
         fields = corrections.build_correction_params(result, edit, self.options.hint)
         values = {name: param.value for name, param in fields.items()}
+        if self.options.edit is True:  # An input would show a secret to every reader of the request.
+            masker = secrets.build_task_masker(self._resolve_not_secret_keys(result))
+            shown = masker.mask_value(
+                {name: mask_passwords(param.value, param.schema) for name, param in fields.items()}
+            )
+            values = {name: value for name, value in values.items() if value in ("", shown[name])}
         while _count_json_bytes(values) > MAX_INPUT_BYTES:
             largest = max(values, key=lambda name: _count_json_bytes(values[name]))
             read_only.append(largest)

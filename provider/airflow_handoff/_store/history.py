@@ -159,6 +159,12 @@ def _match_tasks_and_period(filters: RequestFilters) -> list[Any]:
     return [*filters.build_conditions(Log), *match_time_range(Log.dttm, filters.since, filters.until)]
 
 
+def has_entries_without_dag() -> bool:
+    """Return whether Handoff has logged anything that belongs to no Dag, such as a delegation."""
+    query = select(Log.id).where(Log.dag_id.is_(None), Log.event.startswith("handoff_", autoescape=True))
+    return fetch_scalar(query.limit(1)) is not None
+
+
 def read_oldest_entry_time() -> datetime | None:
     """Return how far the audit log reaches back."""
     return fetch_scalar(select(Log.dttm).order_by(Log.dttm).limit(1))
@@ -229,7 +235,29 @@ def _select_answered(filters: RequestFilters) -> AnySelect:
     if not filters.words:
         return query
     in_rows = (_match_word_in_answered(word, filters) for word in filters.words)
-    return query.where(and_(*in_rows) | _match_words_in_outcome(filters))
+    return query.where(and_(*in_rows) | _match_words_in_outcome(filters) | _match_earlier_question(filters))
+
+
+def _match_earlier_question(filters: RequestFilters, log_table: Any = None) -> ColumnElement[bool]:
+    """Match the current attempts, or the entries of *log_table*, by any question of their request."""
+    asked = aliased(Log)
+    later = aliased(Log)
+    current_id, later_id = select_comparable_ids(later)
+    # A new round has no entry, but a request for changes has the draft that it rejects.
+    is_draft = (asked.event == Event.ANSWER) & asked.extra.contains('"final": false')
+    conditions = (
+        (asked.event == Event.REQUESTED) | is_draft,
+        *filters.build_conditions(asked),
+        *match_time_range(asked.dttm, filters.since, filters.until),
+        *(_match_word(asked, word) for word in filters.words),
+        later.event.in_(_DESCRIBING_EVENTS),
+        *_match_same_or_retry(later, asked),
+    )
+    if log_table is None:
+        is_match: ColumnElement[bool] = current_id.in_(select(later_id).where(*conditions))
+    else:
+        is_match = log_table.id.in_(select(later.id).where(*conditions))
+    return is_match
 
 
 def _match_words_in_outcome(filters: RequestFilters) -> Any:
@@ -275,7 +303,9 @@ def _select_logged(filters: RequestFilters) -> AnySelect:
         query = query.where(answers.exists())
     if filters.words:
         in_last_entry = and_(*(_match_word(Log, word) for word in filters.words))
-        query = query.where(in_last_entry | _match_words_before_retry(filters))
+        query = query.where(
+            in_last_entry | _match_words_before_retry(filters) | _match_earlier_question(filters, Log)
+        )
     return query.where(
         *filters.build_conditions(Log), *match_time_range(Log.dttm, filters.since, filters.until)
     )

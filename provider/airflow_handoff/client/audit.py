@@ -110,6 +110,8 @@ def write_csv(pages: Iterable[Page], columns: Sequence[str] = COLUMNS, *, bom: b
 
     :param bom: Whether to write UTF-8 with a byte order mark, without which Excel assumes a code page.
     """
+    from airflow_handoff import workbook  # It imports Pydantic.
+
     if bom and isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(encoding="utf-8", errors="backslashreplace")
     writer = csv.DictWriter(sys.stdout, columns)
@@ -118,7 +120,7 @@ def write_csv(pages: Iterable[Page], columns: Sequence[str] = COLUMNS, *, bom: b
             if bom:
                 sys.stdout.write("\ufeff")
             writer.writeheader()
-        writer.writerows(format_csv_row(entry, columns) for entry in page)
+        writer.writerows(workbook.format_csv_row(entry, columns) for entry in page)
         sys.stdout.flush()
 
 
@@ -145,27 +147,3 @@ def _add_request_name(entry: Mapping[str, Any]) -> dict[str, Any]:
         map_index = -1
     ref = RequestRef(dag_id, run_id, task_id, map_index, entry.get("iteration"))
     return {"request": str(ref), **entry}
-
-
-def format_csv_row(entry: Mapping[str, Any], columns: Sequence[str] = COLUMNS) -> dict[str, str]:
-    """Return one entry as text cells for CSV.
-
-    Comments and form values are user input, so cells that look like formulas get a leading apostrophe.
-    """
-    return {name: _format_csv_cell(entry.get(name)) for name in columns}
-
-
-def _format_csv_cell(value: object) -> str:
-    from airflow_handoff import workbook  # It imports Pydantic.
-
-    if value is None:
-        return ""
-    if isinstance(value, int):
-        return str(value)
-    if isinstance(value, list) and all(isinstance(item, str) for item in value):
-        text = " | ".join(value)
-    elif isinstance(value, (dict, list)):
-        text = json.dumps(value, sort_keys=True, ensure_ascii=False)
-    else:
-        text = str(value)
-    return workbook.escape_formulas(text)

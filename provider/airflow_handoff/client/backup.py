@@ -19,7 +19,7 @@ from airflow_handoff.client.backup_files import FileCollector
 from airflow_handoff.client.calls import Call, require_field, send_call
 from airflow_handoff.client.cli import WRITE_ONLY_EXIT_CODES, build_epilog, create_client, pass_connection
 from airflow_handoff.client.client import HandoffClient
-from airflow_handoff.client.errors import InvalidUse, RequestNotFound
+from airflow_handoff.client.errors import InvalidUse, NotAllowed, RequestNotFound
 
 #: An entry with a part of a file has 60 KB.
 _PAGE_SIZE = 500
@@ -42,7 +42,8 @@ def backup(connection: profile.Connection, *, target: Path, dag_id: str | None, 
     """Save Handoff's audit log entries, decisions, released rows and files as a ZIP archive.
 
     Run it before `airflow db clean`. It requires permission to read the audit log and the requests of every
-    Dag. FILE must not exist, and is created only if the backup succeeds.
+    Dag. FILE must not exist. If a permission withholds some entries, FILE has the others, and the exit code
+    is 3. After any other failure, FILE is not created.
     """
     if target.exists():
         raise InvalidUse(f"{target} already exists. Choose another name, so that no earlier backup is lost.")
@@ -53,20 +54,20 @@ def backup(connection: profile.Connection, *, target: Path, dag_id: str | None, 
         ):
             partial_path = Path(folder, target.name)
             with zipfile.ZipFile(partial_path, "w", zipfile.ZIP_DEFLATED) as archive:
-                summary = _BackupWriter(client, archive, dag_id).write(Path(folder))
+                writer = _BackupWriter(client, archive, dag_id)
+                summary = writer.write(Path(folder))
             partial_path.rename(target)
     except OSError as error:
         raise InvalidUse(f"Cannot write {target}: {error.strerror}.") from None
     for text in summary["incomplete"]:
         click.echo(f"handoff: {present.replace_control_characters(text)}", err=True)
-    if as_json:
-        click.echo(json.dumps(summary, indent=2))
-        return
     counts = (
         f"{name.replace('_', ' ')}: {summary[name]:,}"
         for name in ("entries", "decisions", "released_rows", "files")
     )
-    click.echo(f"Saved {target} ({', '.join(counts)}).")
+    click.echo(json.dumps(summary, indent=2) if as_json else f"Saved {target} ({', '.join(counts)}).")
+    if writer.has_withheld_entries:
+        raise NotAllowed("The backup lacks entries that you may not read. Do not clean the audit log yet.")
 
 
 class _BackupWriter:
@@ -79,6 +80,7 @@ class _BackupWriter:
         self._counts = dict.fromkeys(("entries", "decisions", "released_rows", "files"), 0)
         self._warnings: list[str] = []
         self._truncated_entry_ids: list[int] = []
+        self.has_withheld_entries = False
 
     def write(self, folder: Path) -> dict[str, Any]:
         """Write everything, and return the summary.
@@ -129,6 +131,7 @@ class _BackupWriter:
             entries = require_field(page, "entries", list)
             yield from entries
             self._warnings += [text for text in page.get("incomplete", ()) if text not in self._warnings]
+            self.has_withheld_entries |= bool(page.get("incomplete"))
             self._counts["entries"] += len(entries)
             self._show_progress()
             query["cursor"] = page.get("next_cursor")

@@ -10,10 +10,12 @@ import functools
 import re
 from collections.abc import Callable, Collection, Mapping
 from typing import Any
+from urllib.parse import unquote, unquote_plus
 
 MASK = "***"
 #: Follows a masked cell that differs from an earlier one, which would otherwise look the same.
 CHANGED_SUFFIX = " (changed)"
+_ESCAPE = re.compile("%[0-9A-Fa-f]{2}")
 #: Deeper values are masked as a whole.
 _MAX_DEPTH = 100
 #: Names such as ``token_count`` and ``secret_id``, and those in the usage report of a language model.
@@ -56,7 +58,38 @@ class Masker:
         if isinstance(value, list | tuple):
             items = [self._mask_part(item, sensitive_names, depth + 1) for item in value]
             return items if isinstance(value, list) else tuple(items)
-        return MASK if sensitive_names else self._redact(value)
+        return MASK if sensitive_names else self._mask_encoded_secrets(self._redact(value))
+
+    def _mask_encoded_secrets(self, value: Any) -> Any:
+        """Mask the secrets that are percent-encoded, as in the URI of a connection."""
+        if not isinstance(value, str) or not _ESCAPE.search(value):
+            return value
+        for decoded in {unquote(value), unquote_plus(value)}:
+            masked = self._redact(decoded)
+            secrets = find_masked_parts(decoded, masked) if masked != decoded and MASK in masked else []
+            for secret in sorted(set(secrets) - {""}, key=len, reverse=True):
+                value = re.sub("".join(map(_match_any_spelling, secret)), MASK, value)
+        return value
+
+
+def _match_any_spelling(char: str) -> str:
+    """Return the pattern for a character as it is, or percent-encoded."""
+    encoded = "".join(f"%{byte:02x}" for byte in char.encode(errors="replace"))
+    plus = "|[+]" if char == " " else ""
+    return f"(?:(?i:{encoded})|{re.escape(char)}{plus})"
+
+
+def find_masked_parts(text: str, shown_text: str) -> list[str]:
+    """Return what the masks stand for. If the rest differs too, any part of *text* may be secret."""
+    prefix, *separators, suffix = shown_text.split(MASK)
+    if not (text.startswith(prefix) and text.endswith(suffix)):
+        return [] if MASK in text else [text]
+    rest = text.removeprefix(prefix).removesuffix(suffix)
+    secrets = []
+    for separator in filter(None, separators):
+        secret, _, rest = rest.partition(separator)
+        secrets.append(secret)
+    return [secret.strip("*") for secret in (*secrets, rest)]  # Markdown has asterisks of its own.
 
 
 @functools.lru_cache(maxsize=256)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from airflow_handoff.compat.masking import MASK
+from airflow_handoff.compat.masking import MASK, find_masked_parts
 
 
 class ShownMasks:
@@ -23,7 +23,7 @@ class ShownMasks:
         pairs = list(_pair_texts(real, shown))
         masked = {text: shown_text for text, shown_text in pairs if shown_text != text and MASK in shown_text}
         secrets = {
-            secret for text, shown_text in masked.items() for secret in _find_secrets(text, shown_text)
+            secret for text, shown_text in masked.items() for secret in find_masked_parts(text, shown_text)
         }
         self.secrets = sorted(secrets - {""}, key=lambda secret: (-len(secret), secret))
         self._shown_by_text = {text: text for text, shown_text in pairs if shown_text == text} | masked
@@ -65,16 +65,3 @@ def _collect_texts(items: list[Any]) -> set[str]:
 
 def _drop_texts(items: list[Any], texts: set[str]) -> list[Any]:
     return [item for item in items if not (isinstance(item, str) and item in texts)]
-
-
-def _find_secrets(text: str, shown_text: str) -> list[str]:
-    """Return what the masks stand for. If the rest differs too, any part of *text* may be secret."""
-    prefix, *separators, suffix = shown_text.split(MASK)
-    if not (text.startswith(prefix) and text.endswith(suffix)):
-        return [] if MASK in text else [text]
-    rest = text.removeprefix(prefix).removesuffix(suffix)
-    secrets = []
-    for separator in filter(None, separators):
-        secret, _, rest = rest.partition(separator)
-        secrets.append(secret)
-    return [secret.strip("*") for secret in (*secrets, rest)]  # Markdown has asterisks of its own.

@@ -291,7 +291,7 @@ def _refuse_repeated_vote(state: RequestState, vote: Vote) -> Refused | None:
         return None
     by_another = not (existing_vote.respondent or owner).is_same_as(user)
     if by_another and vote.on_behalf_of is not None:
-        return Refused((str(counting.describe_vote_to_voter(state, owner)),), "voted")
+        return Refused((str(counting.describe_vote_to_voter(state, owner, is_for_delegate=True)),), "voted")
     is_correction = vote.approved and not _have_same_values(vote, existing_vote)
     becomes_final = vote.final and not existing_vote.final
     if existing_vote.chosen_options == vote.chosen_options and not (is_correction or becomes_final):

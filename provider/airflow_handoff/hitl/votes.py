@@ -180,18 +180,19 @@ def choose_verb(vote: Vote, *, offers_final_rejection: bool) -> str:
 
 
 def describe_vote_to_voter(
-    state: RequestState, user: Respondent, *, has_checklist: bool = False
+    state: RequestState, user: Respondent, *, has_checklist: bool = False, is_for_delegate: bool = False
 ) -> str | None:
     """Describe a user's vote to them: ``you approved; one more is needed.``
 
     :param has_checklist: Whether the reader already sees what is still needed.
+    :param is_for_delegate: Whether the reader is not the user, but their delegate.
     """
     vote = state.find_vote(user)
     if vote is None or state.policy is None:
         return None
     verb = choose_verb(vote, offers_final_rejection=state.offers_final_rejection)
     action = f"{name_voter(vote)} {verb}"
-    if vote.respondent and vote.respondent.is_same_as(user):
+    if vote.respondent and vote.respondent.is_same_as(user) and not is_for_delegate:
         action = f"you {verb}"
         if vote.on_behalf_of:
             action += f" for {vote.on_behalf_of.name}"

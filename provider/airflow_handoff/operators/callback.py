@@ -28,6 +28,7 @@ from airflow_handoff.compat import (
 )
 from airflow_handoff.compat.errors import AirflowFailException, AirflowSkipException
 from airflow_handoff.exceptions import HandoffError, InvalidQuestion
+from airflow_handoff.hitl import digest
 from airflow_handoff.hitl.delivery import callback
 from airflow_handoff.hitl.delivery.callback import Address, OnFatal, Post
 from airflow_handoff.hitl.delivery.links import build_callback_path
@@ -311,7 +312,10 @@ class ExternalCallbackOperator(HITLOperator):
 
     def _build_escalation_state(self, runner: RequestRunner, state: RequestState, post: Post) -> RequestState:
         """Return the approval request for a fatal result. Its body is part of stored digests."""
-        payload_text = rendering.render_value(post.payload, CANONICAL)
+        shown_payload = secrets.redact_in_task(post.payload)
+        # A vote must not count for another payload that is masked in the same way.
+        payload_digest = None if shown_payload == post.payload else digest.hash_value(post.payload)
+        payload_text = rendering.render_value(shown_payload, CANONICAL)
         body = f"{callback.FATAL_PREFIX}\n\n{payload_text}\n\nGo on all the same?"
         question = Question(
             subject=state.question.subject,
@@ -319,7 +323,7 @@ class ExternalCallbackOperator(HITLOperator):
             options=(APPROVE, REJECT),
             assigned_users=parse_users(self.escalate_to, "escalate_to"),
         )
-        return state.replace_question(question).model_copy(
+        return state.replace_question(question, held=payload_digest).model_copy(
             update={
                 "kind": "approval",
                 "callback": None,

@@ -274,6 +274,9 @@ class RunStatus(BaseModel):
     interrupt: Interrupt | None = Field(description="The first item of interrupts.")
     interrupts: list[Interrupt]
     outcome: str | None = Field(description="The outcome of the last decided request, such as approved.")
+    comment: str | None = Field(
+        None, description="The comment of the answer that decided it. Requires permission to read requests."
+    )
     error: RunError | None = Field(
         description="Why the run failed. If it is completed, a request that failed undecided."
     )

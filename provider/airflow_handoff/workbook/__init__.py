@@ -1,5 +1,6 @@
 """Write the export for auditors and the rows of a table for spreadsheet programs, for pages and the CLI."""
 
+from airflow_handoff.workbook.audit_csv import format_csv_row
 from airflow_handoff.workbook.cells import escape_formulas, render_csv
 from airflow_handoff.workbook.export import AuditWorkbook, open_audit_workbook
 from airflow_handoff.workbook.sheets import MEDIA_TYPE, render_xlsx
@@ -8,6 +9,7 @@ __all__ = [
     "MEDIA_TYPE",
     "AuditWorkbook",
     "escape_formulas",
+    "format_csv_row",
     "open_audit_workbook",
     "render_csv",
     "render_xlsx",

@@ -45,7 +45,9 @@ def test_an_edit_on_the_second_page_survives_a_reload(tab):
 
 
 def test_a_form_warns_only_before_a_secret_is_lost(airflow, site, browser):
-    tab = Tab(browser, site, Review(airflow, {"name": "Holm", "password": "old"}, edit=True).url)
+    tab = Tab(
+        browser, site, Review(airflow, {"name": "Holm", "password": "old"}, edit=["name", "password"]).url
+    )
     tab.type("#field-0", "Acme")
     assert not browser.run(WARNS_BEFORE_LEAVING)
     tab.type("#field-1", "new")

@@ -123,7 +123,7 @@ def test_a_calculated_value_keeps_its_mask_through_corrections(driver, is_table)
 
 def test_a_correctable_field_with_the_password_format_is_masked_in_the_result(driver):
     """Its input and the released result are real."""
-    approval = Approval(driver, Card(pin="1234"), Card, edit=True)
+    approval = Approval(driver, Card(pin="1234"), Card, edit=["pin"])
     assert (approval.shown, approval.state.question.form["pin"].value) == ({"pin": "***"}, "1234")
     assert (approval.approve(pin="5678").recorded, approval.released.pin) == ({"pin": "***"}, "5678")
 

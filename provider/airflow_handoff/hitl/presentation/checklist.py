@@ -403,6 +403,13 @@ def _describe_rejections(checklist: Checklist, format_name: NameFormatter) -> st
 
 def describe_votes(votes: Sequence[Vote], format_name: NameFormatter = str, verb: str = "approved") -> str:
     """Return a sentence for votes that agree, such as ``bob and carl (for ada) approved.``"""
+    if (
+        len(votes) == 1
+        and (voter := votes[0].respondent)
+        and (delegator := votes[0].represented)
+        and format_name(voter.name) == YOU
+    ):
+        return capitalize_you(f"{YOU} {verb} for {format_name(delegator.name)}.")
     names = join_with_and([name_voter(vote, format_name, in_list=len(votes) > 1) for vote in votes])
     return capitalize_you(f"{names} {verb}.")
 

@@ -67,7 +67,7 @@ def list_earlier_corrections(state: RequestState, review: TableReview | None) ->
     for (key, name), (value, by, number) in entered.items():
         if key is None and name in result_fields:
             kind, proposed = build_form_type(form).get_member_type(name), proposed_fields.get(name)
-        elif review and key in review.proposed and name in review.columns:
+        elif review and key is not None and key in review.proposed and name in review.columns:
             kind, proposed = review.columns[name], review.proposed[key].get(name)
         else:
             continue

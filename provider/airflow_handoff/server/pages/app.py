@@ -110,6 +110,7 @@ def _render_request_page(
         page["follow"] = progress.build_follow_links(
             request, user, page.get("notice"), read_position(request)
         )
+    page["history_url"] = history.find_history_url(request)
     page["inbox_url"] = f"{get_base_path(request)}/inbox"
     if "form" in page and not page["read_only"]:
         page["poll_url"] = changes.build_poll_url(request, stored_request)

@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import base64
 import hashlib
+import hmac
+import json
+import zlib
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qsl
 
 import itsdangerous
+from cryptography.fernet import Fernet, InvalidToken
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
 
@@ -72,13 +77,13 @@ def build_notice_query(
     :param subject: The subject of the answered request, for :func:`is_lookalike`.
     """
     fields = [title, text, forget, back, run, _hash_subject(subject) if subject else ""]
-    signed_notice = sign_value(fields, f"notice:{user.get_id()}")
-    return f"sent={signed_notice}"
+    encrypted_notice = encrypt_value(fields, f"notice:{user.get_id()}")
+    return f"sent={encrypted_notice}"
 
 
 def read_notice(parameter: str, user: BaseUser | SignedUser) -> dict[str, Any] | None:
     """Return the confirmation created by :func:`build_notice_query`, if it is valid for this user."""
-    fields = read_signed_value(parameter, f"notice:{user.get_id()}")
+    fields = decrypt_value(parameter, f"notice:{user.get_id()}")
     if not fields:
         return None
     names = ("title", "text", "forget", "back", "run", "subject_hash")
@@ -115,6 +120,28 @@ def read_signed_value(text: str, audience: str, *, accepts_expired: bool = False
     except (itsdangerous.BadData, ValueError):
         return None
     return value if audience_hash == _hash_audience(audience) else None
+
+
+def encrypt_value(value: object, audience: str) -> str:
+    """Like :func:`sign_value`, for a value with a subject or a name. Access logs keep URLs."""
+    token = _build_cipher(audience).encrypt(zlib.compress(json.dumps(value).encode()))
+    return token.decode().rstrip("=")
+
+
+def decrypt_value(text: str, audience: str) -> Any:
+    """Reverse :func:`encrypt_value`. Return ``None`` if the text is invalid or has expired."""
+    token = text.encode(errors="replace") + b"=" * (-len(text) % 4)
+    try:
+        content = _build_cipher(audience).decrypt(token, TOKEN_LIFETIME_SECONDS)
+    except InvalidToken:
+        return None
+    return json.loads(zlib.decompress(content))
+
+
+def _build_cipher(audience: str) -> Fernet:
+    secret = _require_serializer().secret_key
+    key = hmac.digest(secret, f"{_SALT} url {audience}".encode(), "sha256")
+    return Fernet(base64.urlsafe_b64encode(key))
 
 
 def verify_csrf_token(form_data: FormData, audience: str) -> None:

@@ -1,7 +1,9 @@
-"""Download the decisions of the requests that the history lists, as an XLSX file."""
+"""Download the decisions of the requests that the history lists, as XLSX or CSV."""
 
 from __future__ import annotations
 
+import csv
+import io
 import itertools
 import logging
 import tempfile
@@ -11,12 +13,14 @@ from typing import TYPE_CHECKING
 
 from fastapi import Request, Response
 from fastapi.routing import APIRouter
+from pydantic_core import to_jsonable_python
 from starlette.responses import StreamingResponse
 
 from airflow_handoff import workbook
 from airflow_handoff._store.audit_log import AnyLogEntry, TaskColumns
 from airflow_handoff._store.history import read_oldest_entry_time
 from airflow_handoff._store.inbox import RequestFilters
+from airflow_handoff.hitl.export import COLUMNS
 from airflow_handoff.server.caller import User
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages.inbox import lists
@@ -50,14 +54,46 @@ def export(request: Request, user: User) -> Response:
     )
 
 
+@router.get("/history/export.csv")
+def export_csv(request: Request, user: User) -> Response:
+    """Download the rows of the workbook's first sheet."""
+    content = _write_csv(user, lists.parse_history_query(request).filters)
+    first_chunk = next(content)
+    name = f"decisions-{datetime.now(timezone.utc):%Y-%m-%d}.csv"
+    return StreamingResponse(
+        itertools.chain([first_chunk], content),
+        media_type="text/csv",
+        headers={"content-disposition": f'attachment; filename="{name}"'},
+    )
+
+
+def _write_csv(user: BaseUser, filters: RequestFilters) -> Iterator[str]:
+    """Start with a byte order mark, without which Excel assumes a code page."""
+    columns = [name for name in COLUMNS if name != "tables"]
+    text = io.StringIO("\ufeff")
+    text.seek(0, io.SEEK_END)
+    writer = csv.DictWriter(text, columns)
+    writer.writeheader()
+    reader = _DecisionReader(user, include_rows=False)
+    for batch in history.iter_export_batches(user, filters):
+        writer.writerows(
+            workbook.format_csv_row(to_jsonable_python(row), columns) for row in reader.iter_rows(batch)
+        )
+        yield text.getvalue()
+        text.seek(0)
+        text.truncate()
+    yield text.getvalue()
+
+
 def _write_workbook(user: BaseUser, filters: RequestFilters) -> Iterator[bytes]:
     with tempfile.TemporaryFile() as file:
         with workbook.open_audit_workbook(file) as book:
-            writer = _ExportWriter(user, book)
+            reader = _DecisionReader(user, include_rows=True)
             for batch in history.iter_export_batches(user, filters):
-                writer.write_batch(batch)
+                for row in reader.iter_rows(batch):
+                    book.add_decisions([row])
                 yield b""  # The browser shows the download, and cancelling it ends the export here.
-            writer.finish(filters)
+            reader.add_about_sheet(book, filters)
         file.seek(0)
         yield from iter(lambda: file.read(_CHUNK_BYTES), b"")
 
@@ -72,13 +108,13 @@ def _find_tasks_with_several_attempts(log_entries: Iterable[AnyLogEntry]) -> set
     return tasks
 
 
-class _ExportWriter:
-    """Writes each decision once, and counts what the About sheet reports."""
+class _DecisionReader:
+    """Yields each decision once, and counts what the About sheet reports."""
 
-    def __init__(self, user: BaseUser, book: workbook.AuditWorkbook) -> None:
+    def __init__(self, user: BaseUser, *, include_rows: bool) -> None:
         self._user = user
         self._username = str(user.get_name())
-        self._book = book
+        self._include_rows = include_rows
         self._request_count = 0
         self._undecided_count = 0
         self._checked_dags = set[str]()
@@ -89,7 +125,7 @@ class _ExportWriter:
         #: The decisions of tasks with several attempts, each of which the history may list.
         self._repeatable_entry_ids = set[int]()
 
-    def write_batch(self, batch: history.ExportBatch) -> None:
+    def iter_rows(self, batch: history.ExportBatch) -> Iterator[decisions.DecisionRow]:
         self._authorize_dags({dag_id for dag_id, _ in batch.requests})
         log_entries = {
             entry.id: entry
@@ -105,11 +141,11 @@ class _ExportWriter:
         written_ids = {entry.id for entry in visible_entries if entry.id in self._repeatable_entry_ids}
         effects_by_id = effects.resolve_effects(batch.task_entries)
         rows = decisions.iter_decision_rows(
-            new_entries, effects_by_id, self._restricted_dags, include_rows=True
+            new_entries, effects_by_id, self._restricted_dags, include_rows=self._include_rows
         )
         for entry, row in rows:
             if row is not None:
-                self._book.add_decisions([row])
+                yield row
                 written_ids.add(entry.id)
                 if row["decision"] == "unreadable":
                     self._unreadable_entries.append(entry)
@@ -117,8 +153,9 @@ class _ExportWriter:
             entry.id for entry in new_entries if entry.id in written_ids and entry.task in repeated_tasks
         }
         self._request_count += len(batch.requests)
+        decision_ids = written_ids | effects_by_id.keys()  # Those that are withheld are decisions too.
         for _, request_entries in batch.requests:
-            if written_ids.isdisjoint(entry.id for entry in request_entries):
+            if decision_ids.isdisjoint(entry.id for entry in request_entries):
                 self._undecided_count += 1
 
     def _authorize_dags(self, dag_ids: set[str]) -> None:
@@ -128,7 +165,7 @@ class _ExportWriter:
             self._audited_dags |= audited_dags
             self._restricted_dags |= restricted_dags
 
-    def finish(self, filters: RequestFilters) -> None:
+    def add_about_sheet(self, book: workbook.AuditWorkbook, filters: RequestFilters) -> None:
         about = {
             **vars(filters),
             "search": filters.text,
@@ -143,4 +180,4 @@ class _ExportWriter:
             *reading.describe_unreadable_entries(self._unreadable_entries),
             *decisions.find_export_gaps(self._user, filters),
         ]
-        self._book.add_about_sheet(about, [text for text in warnings if text])
+        book.add_about_sheet(about, [text for text in warnings if text])

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
-from urllib.parse import quote, urlencode
+from urllib.parse import parse_qsl, quote, urlencode
 
 from fastapi import Request, Response
 
@@ -20,9 +20,17 @@ from airflow_handoff.hitl.presentation.status import Ending, Reply, Status, desc
 from airflow_handoff.hitl.presentation.text import describe_run_trigger, reveal_invisible
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import users
-from airflow_handoff.server.pages.html import build_page_url, get_base_path, render_markdown, render_page
+from airflow_handoff.server.pages.html import (
+    build_page_url,
+    get_base_path,
+    join_query,
+    render_markdown,
+    render_page,
+)
+from airflow_handoff.server.pages.inbox.list_query import ListQuery
 from airflow_handoff.server.pages.inbox.previews import describe_table
 from airflow_handoff.server.pages.localization import read_browser_formats
+from airflow_handoff.server.pages.request.earlier_question import describe_question
 from airflow_handoff.server.pages.request.timeline import (
     ASKED_AGAIN,
     NOT_COUNTED,
@@ -31,7 +39,14 @@ from airflow_handoff.server.pages.request.timeline import (
     describe_logged_action,
 )
 from airflow_handoff.server.pages.task_facts import describe_task_result
-from airflow_handoff.server.services.audit import corrected_cells, effects, history, reading, snapshots
+from airflow_handoff.server.services.audit import (
+    corrected_cells,
+    effects,
+    history,
+    questions,
+    reading,
+    snapshots,
+)
 from airflow_handoff.server.services.audit.history import ClosedRequest
 from airflow_handoff.server.services.audit.requests import RecordedRequest
 from airflow_handoff.server.services.audit.round_entries import find_revised_rejections
@@ -58,9 +73,10 @@ _EXPLAINED_OUTCOMES = (
 
 
 def iter_history_rows(
-    request: Request, closed_requests: Sequence[ClosedRequest], names: DisplayNames
+    request: Request, closed_requests: Sequence[ClosedRequest], names: DisplayNames, list_query: ListQuery
 ) -> Iterator[dict[str, Any]]:
     """Yield the rows of the history list."""
+    origin = urlencode({"history": list_query.encode()})
     outcomes = read_outcomes([closed.stored for closed in closed_requests if closed.stored])
     formats = read_browser_formats(request)
     for closed in closed_requests:
@@ -76,7 +92,7 @@ def iter_history_rows(
             row["requester"] = (
                 row["requester"] or names[describe_run_trigger(record.started_by, record.run_type)]
             )
-            row["url"] = build_page_url(request, record)
+            row["url"] = join_query(build_page_url(request, record), origin)
             outcome = outcomes.get(record.ti_id)
             row["result"] = describe_task_result(stored_request, outcome, row["ending"])
             row["table"] = describe_table(read_final_table(outcome), formats)
@@ -85,8 +101,16 @@ def iter_history_rows(
             query = build_request_query(
                 task_key.dag_id, task_key.run_id, task_key.task_id, task_key.map_index, iteration
             )
-            row["url"] = f"{get_base_path(request)}/record?{query}#{closed.recorded.ti_id}"
+            row["url"] = f"{get_base_path(request)}/record?{query}&{origin}#{closed.recorded.ti_id}"
         yield row
+
+
+def find_history_url(request: Request) -> str | None:
+    """Return the URL of the history with its filters, if the user has come from there."""
+    query = request.query_params.get("history")
+    if query is None:
+        return None
+    return f"{get_base_path(request)}/history?{urlencode(parse_qsl(query, keep_blank_values=True))}"
 
 
 def render_record_page(request: Request, task_key: TaskKey, user: BaseUser) -> Response:
@@ -121,6 +145,7 @@ def render_record_page(request: Request, task_key: TaskKey, user: BaseUser) -> R
             for recorded in recorded_requests
         ],
         current=current_url,
+        history_url=find_history_url(request),
         deleted=not records.read_runs(task_key.run_id, task_key.dag_id),
         withheld=restricted_user is not None,
     )
@@ -223,16 +248,17 @@ def _build_record_details(
         "form": render_markdown(snapshots.render_values_as_markdown(question, formats), limit=None),
         "has_lone_text": snapshots.get_lone_text(question) is not None,
         "truncated": question.truncated or snapshots.is_truncated(question),
-        "timeline": list(_iter_timeline_entries(recorded, question.subject, restricted_user, formats)),
+        "timeline": list(_iter_timeline_entries(recorded, restricted_user, formats)),
         "files": list(_iter_file_links(recorded, question, record or recorded.task_key, reader)),
     }
 
 
 def _iter_timeline_entries(
-    recorded: RecordedRequest, subject: str, restricted_user: str | None, formats: Formats
+    recorded: RecordedRequest, restricted_user: str | None, formats: Formats
 ) -> Iterator[TimelineEntry]:
     uncounted_ids = _find_uncounted_answers(recorded)
     revised_ids = find_revised_rejections(recorded.entries)
+    earlier_ids = questions.find_answers_to_earlier_questions(recorded.entries)
     answers = {log_entry.id: log_entry for log_entry in recorded.filter_entries(entries.Answer)}
     for log_entry in filter(describe_logged_action, recorded.entries):
         entry = convert_log_entry(log_entry)
@@ -242,13 +268,10 @@ def _iter_timeline_entries(
             corrections = corrected_cells.read_corrections(answers[log_entry.id])
             entry = replace(entry, changes=[correction.format_change(formats) for correction in corrections])
         notes = list(entry.notes)
-        details = log_entry.details
-        if (
-            isinstance(details, entries.AboutRequest)
-            and details.question
-            and details.question.subject != subject
-        ):
-            notes.append(f"in answer to: {details.question.subject}")
+        if log_entry.id in earlier_ids:
+            shows_input = restricted_user in (None, log_entry.owner)
+            question = describe_question(answers[log_entry.id].details, formats, shows_input=shows_input)
+            entry = replace(entry, question=question)
         is_void = log_entry.id in uncounted_ids
         if is_void:
             notes.append(ASKED_AGAIN if log_entry.id in revised_ids else NOT_COUNTED)

@@ -80,7 +80,7 @@ async def to_the_inbox(request: Request) -> Response:
 def show_inbox(request: Request, user: User, sent: str = "", results: str = "", rest: str = "") -> Response:
     """Show the pending requests, and the result of the user's previous action."""
     query = parse_list_query(request.query_params)
-    summary = forms.read_signed_value(results, _get_batch_audience(user)) if results else None
+    summary = forms.decrypt_value(results, _get_batch_audience(user)) if results else None
     notice = forms.read_notice(sent, user)
     follow = progress.build_follow_links(request, user, notice, replace(query, page=1))
     batch_summary = summary and batch.BatchSummary(*summary)
@@ -148,7 +148,7 @@ def _build_history_content(request: Request, user: BaseUser, query: ListQuery) -
         return {"rows": [], "total": 0, "invalid": True, "notice": {"kind": "bad", "title": error.detail}}
     page = history.list_closed_requests(user, filters, query.order, query.per_page, query.offset)
     return {
-        "rows": list(history_rows(request, page.requests, DisplayNames(user))),
+        "rows": list(history_rows(request, page.requests, DisplayNames(user), query)),
         "total": page.total,
         "capped": page.is_capped,
         "is_auditor": apiserver.may_access(user, "GET", "AUDIT_LOG", None),
@@ -304,14 +304,14 @@ async def answer_many(request: Request, user: User, airflow: Client) -> Response
             f"{build_page_url(request, stored_request.record)}&{query.encode_position(page=1)}"
         ),
     )
-    earlier_summary = forms.read_signed_value(form_data.get("results", ""), _get_batch_audience(user)) or [
+    earlier_summary = forms.decrypt_value(form_data.get("results", ""), _get_batch_audience(user)) or [
         form_data["option"]
     ]
     summary = batch.BatchSummary(*earlier_summary).add_results(
         [result for result in results.values() if not result.is_delayed]
     )
     url = f"{get_base_path(request)}/inbox?{query.encode()}"
-    signed_summary = forms.sign_value(summary, _get_batch_audience(user))
+    encrypted_summary = forms.encrypt_value(summary, _get_batch_audience(user))
     delayed_values = [checkbox_value for checkbox_value, result in results.items() if result.is_delayed]
     unsent = read_unsent_input(form_data) if summary.errors or summary.skipped else None
     selected = {checkbox_value for checkbox_value, result in results.items() if result.lacks_comment}
@@ -320,9 +320,9 @@ async def answer_many(request: Request, user: User, airflow: Client) -> Response
             _render_list, request, user, query, results=summary, unsent=unsent, selected=selected
         )
     if not delayed_values:
-        return RedirectResponse(f"{url}&results={signed_summary}", 303)
+        return RedirectResponse(f"{url}&results={encrypted_summary}", 303)
     fields = [(name, form_data.get(name, "")) for name in ("mark", "option", "comment")]
-    fields += [("results", signed_summary), *(("request", packed) for packed in delayed_values)]
+    fields += [("results", encrypted_summary), *(("request", packed) for packed in delayed_values)]
     title = "1 answer is not saved yet."
     if len(delayed_values) > 1:
         title = f"{len(delayed_values)} answers are not saved yet."

@@ -31,9 +31,10 @@ from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables.correction import Change
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.server.models import TimelineEvent
+from airflow_handoff.server.pages.request.earlier_question import EarlierQuestion, describe_question
 from airflow_handoff.server.pages.table.index import load_table
 from airflow_handoff.server.pages.task_facts import read_requester_name
-from airflow_handoff.server.services.audit import corrected_cells, effects, reading, snapshots
+from airflow_handoff.server.services.audit import corrected_cells, effects, questions, reading, snapshots
 from airflow_handoff.server.services.audit.round_entries import find_revised_rejections
 from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
@@ -87,6 +88,8 @@ class TimelineEntry:
     is_run_start: bool = False
     #: The account of an answer in the HITL row, in which Airflow stores a display name.
     user_id: str | None = None
+    #: The question of an answer, if it has been replaced.
+    question: EarlierQuestion | None = None
 
     @property
     def kind(self) -> str:
@@ -192,12 +195,19 @@ def build_answer_timeline(
         entries += _list_escalations(request, outcome)
         entries += _list_task_endings(request, log_entries)
         entries += _list_unsaved_answers(all_entries, annotator.current_attempt_ids)
+    question_number = request.question_number if request.is_pending and request.state else None
+    earlier_ids = questions.find_answers_to_earlier_questions(log_entries, question_number)
     withheld_message = None
     for log_entry in audit_log.filter_by_kind(log_entries, kinds.Answer):
         visible_match = _pop_match(visible_answers, log_entry)
         match = _pop_match(recorded_votes, log_entry) or visible_match
         is_own = user is not None and log_entry.owner == user.get_name()
         entry = convert_log_entry(log_entry)
+        if log_entry.id in earlier_ids and user is not None:  # A signed link is for one question.
+            entry = replace(
+                entry,
+                question=describe_question(log_entry.details, formats, shows_input=is_auditor or is_own),
+            )
         if match or annotator.is_current_vote(log_entry) or is_auditor or is_own:
             changes = _describe_corrections(log_entry, (match, visible_match), describe_changes, formats)
             entry = replace(entry, changes=changes)

@@ -398,7 +398,9 @@ def _describe_earlier_vote(access: Access, closed_options: tuple[str, ...]) -> R
     if state is not None:
         vote_description = describe_vote_to_voter(state, access.respondent, has_checklist=True)
         if not vote_description and delegator:
-            vote_description = describe_vote_to_voter(state, delegator, has_checklist=True)
+            vote_description = describe_vote_to_voter(
+                state, delegator, has_checklist=True, is_for_delegate=True
+            )
     if not vote_description:
         voter = delegator or access.respondent
         limit = explain_unneeded_approval(state, voter, datetime.now(timezone.utc)) if state else ""

@@ -98,11 +98,17 @@ class _TaskReplay:
         self._undecided_answers: defaultdict[str | None, list[AnswerEntry]] = defaultdict(list)
         #: By attempt, the outcome that stands unless the attempt fails, with its answers.
         self._provisional_outcomes: dict[str, tuple[ClosingEntry, list[AnswerEntry]]] = {}
+        #: The answers that have decided each other outcome. A retry may ask their question again.
+        self._repeatable_outcomes: list[list[AnswerEntry]] = []
+        #: The attempts of the request of each retry.
+        self._earlier_attempts: dict[str | None, Sequence[str]] = {}
         #: The votes without an entry for which an outcome stands in.
         self._unrecorded_voters: dict[int, entries.Voter] = {}
 
     def apply_entry(self, entry: AnyLogEntry) -> None:
         details = entry.details
+        if isinstance(details, entries.AboutRequest):
+            self._note_retry(details)
         if isinstance(details, entries.Answer):
             (answer,) = audit_log.filter_by_kind([entry], entries.Answer)
             self._answers.append(answer)
@@ -117,6 +123,45 @@ class _TaskReplay:
             for answers in self._undecided_answers.values():
                 self._effects |= dict.fromkeys((answer.id for answer in answers), Effect())
             self._undecided_answers.clear()
+
+    def _note_retry(self, details: entries.AboutRequest) -> None:
+        """Reopen the answers of earlier attempts whose question an entry is about."""
+        if details.attempts:
+            self._earlier_attempts[details.ti_id] = [
+                ti_id for ti_id in details.attempts if ti_id != details.ti_id
+            ]
+        if isinstance(details, entries.Marked | entries.Withdrawn):
+            return
+        recovery = details.recovery if isinstance(details, entries.Decision) else None
+        self.reopen_answers(details.ti_id, recovery.question_number if recovery else None)
+
+    def reopen_answers(self, retry_id: str | None, question_number: int | None) -> None:
+        """Discard the effects of the earlier attempts' answers, because a retry has asked again.
+
+        :param question_number: The call of ``ask()`` that is open, if it is known. Earlier calls stand.
+        """
+        earlier_ids = self._earlier_attempts.get(retry_id, ())
+        for answers in list(self._repeatable_outcomes):
+            details = answers[-1].details
+            call = details.recovery if details.recovery and details.recovery.call_name else None
+            is_replayed = call is not None and (
+                question_number is None or call.question_number < question_number
+            )
+            if details.ti_id in earlier_ids and not is_replayed:
+                self._repeatable_outcomes.remove(answers)
+                self._undecided_answers[details.ti_id] += answers
+                for answer in answers:
+                    del self._effects[answer.id]
+
+    @property
+    def retries_to_check(self) -> list[str]:
+        """The retries whose pending question may replace one that an earlier attempt has answered."""
+        answered_ids = {answers[-1].details.ti_id for answers in self._repeatable_outcomes}
+        return [
+            ti_id
+            for ti_id, earlier_ids in self._earlier_attempts.items()
+            if ti_id and not answered_ids.isdisjoint(earlier_ids)
+        ]
 
     @property
     def provisional_entries(self) -> list[ClosingEntry]:
@@ -159,6 +204,8 @@ class _TaskReplay:
             self._provisional_outcomes.pop(closing.ti_id or "", None)
         elif closing.ti_id and _is_provisional(closing, answers):
             self._provisional_outcomes[closing.ti_id] = entry, answers
+        elif answers and classify_decision(closing) is None and not is_callback:
+            self._repeatable_outcomes.append(answers)
 
     def _record_answer_effects(
         self,
@@ -254,7 +301,9 @@ def read_effects(log_entries: Sequence[AnyLogEntry]) -> dict[int, Effect]:
         if lacks_outcome or lacks_deciding_answer:
             incomplete_tasks.add(entry.task)
     closings = audit_log.filter_by_kind(log_entries, entries.Closing)
-    releasing_tasks = {entry.task for entry in closings if _get_outcome(entry.details) in _RELEASING_OUTCOMES}
+    releasing_tasks = {
+        entry.task for entry in closings if _get_outcome(entry.details) in (*_RELEASING_OUTCOMES, "rejected")
+    }
     incomplete_tasks |= audit_log.find_retried_tasks(
         releasing_tasks - incomplete_tasks, (Event.REQUESTED, *_CLOSING_EVENTS)
     )
@@ -271,6 +320,7 @@ def resolve_effects(log_entries: Sequence[AnyLogEntry]) -> dict[int, Effect]:
     for entry_id in audit_log.find_entries_before_failure(list(provisional.values())):
         closing = provisional[entry_id]
         tasks[closing.task].undo_outcome(closing.details.ti_id or "")
+    _reopen_pending_calls(tasks.values())
     answers = [
         entry for entry in audit_log.filter_by_kind(log_entries, entries.Answer) if entry.id not in effects
     ]
@@ -285,6 +335,15 @@ def resolve_effects(log_entries: Sequence[AnyLogEntry]) -> dict[int, Effect]:
             entry, records_by_attempt.get(ti_id), is_watched=ti_id in recorded_attempts
         )
     return effects
+
+
+def _reopen_pending_calls(tasks: Iterable[_TaskReplay]) -> None:
+    """Apply the questions that retries have open. Their entries do not say which call of ``ask()`` it is."""
+    task_by_retry = {ti_id: task for task in tasks for ti_id in task.retries_to_check}
+    for ti_id, record in inbox.load_records(list(task_by_retry)).items():
+        request = StoredRequest.from_record_ignoring_errors(record)
+        if request.is_pending and request.state is not None:
+            task_by_retry[ti_id].reopen_answers(ti_id, request.question_number)
 
 
 def _infer_effect_without_outcome(
@@ -317,11 +376,20 @@ def _read_retry_attempt(entry: AnswerEntry) -> records.RequestRecord | None:
     return None
 
 
+def _is_other_question(entry: AnswerEntry, request: StoredRequest) -> bool:
+    """Return whether a retry asks something else in the place of the question that was answered."""
+    answer = entry.details
+    if answer.recovery is None or answer.ti_id == request.record.ti_id:
+        return False
+    return answer.recovery.question_number >= request.question_number
+
+
 def _is_vote_counted(entry: AnswerEntry, request: StoredRequest) -> bool | None:
     """Return whether a pending request has this vote, or ``None`` while its task is counting."""
     state = request.state
+    is_asked_again = request.status is RequestStatus.OPEN and _is_other_question(entry, request)
     if state is None or state.policy is None or state.kind != "approval":
-        return None
+        return False if is_asked_again else None
     if request.status is RequestStatus.BUSY or (request.record.row and request.record.row.responded_at):
         return None
     answered_at = _get_answer_time(entry)

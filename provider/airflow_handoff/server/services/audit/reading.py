@@ -154,7 +154,7 @@ def read_backup_page(user: BaseUser, dag_id: str | None, cursor: int, limit: int
             )
     next_cursor = page[-1]["id"] if len(rows) > limit else None
     incomplete = []
-    if requires_dag:
+    if requires_dag and history.has_entries_without_dag():
         incomplete.append(
             "Entries that belong to no Dag, such as delegations and link revocations, are missing. They "
             "require Airflow's AUDIT_LOGS_ALL permission, which FAB calls All Audit Logs."

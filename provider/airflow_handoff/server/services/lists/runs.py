@@ -9,6 +9,7 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import formats, keys
 from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff._store import dags, records, xcoms
+from airflow_handoff.hitl.question import extract_comment
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Interrupt, RunError, RunStatus
 from airflow_handoff.server.services.lists import approval_keys
@@ -177,17 +178,26 @@ def read_run_status(user: BaseUser, run_path: RunPath) -> RunStatus:
     elif run.state == "failed":
         run_status = "Failed"
         error = _build_run_error(run_requests)
-    outcomes = [run_request.outcome["outcome"] for run_request in run_requests if run_request.outcome]
+    decided = [run_request for run_request in run_requests if run_request.outcome]
     return RunStatus(
         dag_id=run.dag_id,
         run_id=run.run_id,
         status=run_status,
         interrupt=interrupts[0] if interrupts else None,
         interrupts=interrupts,
-        outcome=outcomes[-1] if outcomes else None,
+        outcome=decided[-1].outcome["outcome"] if decided else None,
+        comment=_read_deciding_comment(user, decided[-1].request) if decided else None,
         error=error,
         **result_fields,
     )
+
+
+def _read_deciding_comment(user: BaseUser, request: StoredRequest) -> str | None:
+    row = request.record.row
+    comment = extract_comment(row.params_input) if row and row.responded_by else None
+    if comment and apiserver.may_access(user, "GET", "HITL_DETAIL", request.record.dag_id):
+        return comment
+    return None
 
 
 def _awaits_answer(request: StoredRequest) -> bool:

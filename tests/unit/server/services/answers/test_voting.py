@@ -110,7 +110,7 @@ async def test_a_page_shows_a_vote_that_is_being_counted(api, dag_id):
             assert "Approved by" not in page
         assert "You approved. You may still change your mind." in voter
         assert 'disabled aria-describedby="why">Approve' in voter
-        assert 'class="danger">Reject' in voter
+        assert 'class="danger" formnovalidate>Reject' in voter
         assert 'class="primary">Approve' in other
     assert (await api.approve(dag_id, "gate", user="bob")).status_code == 200
     assert "status approved" in (await api.call("GET", address, user="bob", cookie=True)).text
