@@ -240,7 +240,7 @@ def test_unreadable_entry_is_reported_and_the_rest_works(airflow, both, cli, eve
                 )
             else:
                 assert effects(sheets)[:2] == [("ada", None, None), ("bob", None, None)]
-        result = cli("audit", "--dag-id", run.dag_id)
+        result = cli("audit", "--answers-only", "--dag-id", run.dag_id)
         assert (result.exit_code, f"entry {entry_id}" in result.stderr) == (0, event == "handoff_answer")
         assert run.call("rita", "DELETE", run.path).is_success
         assert "cannot be read" in " ".join(listed(run))

@@ -121,7 +121,7 @@ def test_the_auth_manager_decides_who_may_answer(fab: Stack, collector: Collecto
         assert answer(fab, task_id, who) == 200, task_id
     assert fab.wait_run(DAG, "run") == "success"
     assert fab.xcom(DAG, "run", "by_name")["responded_by_user"] == {"id": "2", "name": "alice"}
-    own = handoff(fab, "alice", "audit", "--dag-id", DAG, "--json")
+    own = handoff(fab, "alice", "audit", "--answers-only", "--dag-id", DAG, "--json")
     assert [entry["channel"] for entry in json.loads(own.stdout)] == ["airflow", "approve", "approve"]
     assert "only your own answers" in own.stderr
     _telemetry(fab, collector, sent_before)

@@ -61,6 +61,12 @@ class RequestArguments:
         """The policy, or an empty one."""
         return self.policy or UnresolvedPolicy(fields={}, callables={})
 
+    @property
+    def are_standard(self) -> bool:
+        """Whether an operator of the standard provider could have these arguments."""
+        own_arguments = (self.policy, self.approval_key, self.attachments, self.comment_mode)
+        return self.kind != "callback" and not any((*own_arguments, self.signed_links, self.note_on_run))
+
     def compute_deadline(self, start: datetime | None = None) -> datetime | None:
         """Return the deadline for an answer.
 

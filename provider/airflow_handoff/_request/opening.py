@@ -101,6 +101,26 @@ def record_masked_values(state: RequestState, question: Question) -> RequestStat
     return state.model_copy(update={"masked_form": json.dumps(record, default=str)})
 
 
+def mask_texts(state: RequestState) -> RequestState:
+    """Return the state with the known secrets masked in its subject and body. Its digest stays the same."""
+    from airflow_handoff.compat.secrets import redact_in_task
+    from airflow_handoff.hitl.shown_masks import ShownMasks
+
+    earlier = state.masked_texts.values()  # This process may not have read their secrets.
+    earlier_masks = ShownMasks({real: real for _, real in earlier}, {real: shown for shown, real in earlier})
+    has_own_body = state.result is None or state.result.is_private  # A result has its own masks.
+    texts = {}
+    for name in ("subject", "body") if has_own_body else ("subject",):
+        real_text = getattr(state.real_question, name)
+        shown_text = redact_in_task(earlier_masks.mask_value(real_text))
+        if shown_text != real_text:
+            texts[name] = (shown_text, real_text)
+    if not texts:
+        return state
+    question = state.question.model_copy(update={name: shown for name, (shown, _) in texts.items()})
+    return state.model_copy(update={"question": question, "masked_texts": texts})
+
+
 def assign_users(state: RequestState, request_args: RequestArguments, context: Context) -> RequestState:
     """Resolve the policy of a request that ``approve_if`` would have decided, so that it can open."""
     _check_restrictions(request_args)

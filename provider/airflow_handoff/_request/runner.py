@@ -179,6 +179,11 @@ class RequestRunner:
             raise
         return self._announce_revisions(state)
 
+    def mask_texts(self, state: RequestState) -> RequestState:
+        """Mask the subject and body, unless the task must show them as the standard provider does."""
+        is_standard = self.arguments.are_standard and not hasattr(self.task, "python_callable")
+        return state if is_standard else opening.mask_texts(state)
+
     def _announce_revisions(self, state: RequestState) -> RequestState:
         if "revise" not in self.policy.callables:
             return state
@@ -191,7 +196,7 @@ class RequestRunner:
     def begin(self) -> Any:
         """Open the request, unless ``approve_if`` or recovered answers already decide it."""
         self._is_new_request = True
-        state = self.task._create_state(self, is_new_request=True)
+        state = self.mask_texts(self.task._create_state(self, is_new_request=True))
         state = self.restore_threads(state)
         self._skip_if_superseded(state)
         self._announce_cancellation(state)
@@ -335,6 +340,7 @@ class RequestRunner:
         :param notifiers: The notifiers to call. Defaults to the request's notifiers.
         :param write: Whether to write the row. This clears any response, so it must be false after a timer.
         """
+        state = self.mask_texts(state)
         if state.result is not None and state.result.is_outdated:
             state = self.task._apply_corrections(self, state, get_default_values(state.question.form))
         if state.question.assigned_users and state.allows_delegation:
@@ -472,7 +478,7 @@ class RequestRunner:
     def _prepare_resumed_state(self) -> RequestState:
         state = self.resumed_state
         if state is None:  # The standard provider's operator suspended the task with the same question.
-            state = self.task._create_state(self)
+            state = self.mask_texts(self.task._create_state(self))
             deadline = self.arguments.compute_deadline(self.context["ti"].start_date)
             state = transitions.set_deadline(state, deadline)
             state = transitions.record_row_assignees(state, state.question.assigned_users)
@@ -608,7 +614,7 @@ class RequestRunner:
         """Reopen the request after an answer that Airflow could not deliver."""
         from airflow_handoff._request import recovery
 
-        state = self.task._create_state(self)
+        state = self.mask_texts(self.task._create_state(self))
         ti = self.context["ti"]
         # Without the index Airflow returns what all instances of a mapped task have pushed.
         task_id = self.arguments.task_id

@@ -1,7 +1,7 @@
-"""Keep the secrets that prefill a form, without showing them.
+"""Keep Pydantic's secrets out of forms, because Airflow would show what is typed to every reader.
 
-They come from the defaults of its model, or from an instance. Only ``ask()`` can keep those of an instance,
-because its function builds that again after the answer.
+A model keeps its default. Only ``ask()`` can keep the secrets of an instance, because its function builds
+that again after the answer. A form that was opened before 0.13 still has inputs for its secrets.
 """
 
 from __future__ import annotations
@@ -9,26 +9,100 @@ from __future__ import annotations
 import contextlib
 import json
 from collections.abc import Collection, Mapping
-from typing import Any
+from dataclasses import is_dataclass
+from typing import Any, get_args, get_origin, get_type_hints
 
 from airflow.sdk import Param
 from pydantic import BaseModel
 
-from airflow_handoff._results import keys, modelform
+from airflow_handoff._results import hints, keys, modelform
 from airflow_handoff.compat import secrets
 from airflow_handoff.compat.params import has_default
+from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.digest import hash_value
 from airflow_handoff.hitl.masking import mask_passwords
 
 #: What Pydantic writes instead of a secret.
 _ASTERISKS = "**********"
-#: Stands for a secret of an instance that would otherwise pass for that of the default.
+#: Before 0.13, this stood for a secret of an instance that would otherwise pass for that of the default.
 _OTHER_ASTERISKS = "***********"
 _KEEP_HINT = "Leave empty to keep the current value."
 
 
+def build_params_without_secrets(form: object, *, keeps_instance: bool = False) -> dict[str, Any]:
+    """Convert a form to params, without the fields that contain a secret.
+
+    :param keeps_instance: Whether the task has the form's instance again after the answer.
+    :raises InvalidQuestion: If such a field would have no value, or another one than in the instance.
+    """
+    params = modelform.convert_form_to_params(form)
+    model_class: Any = type(form) if isinstance(form, BaseModel) else form
+    if not hints.is_model(model_class):
+        return params
+    for name in _list_secret_fields(form):
+        field = model_class.model_fields[name]
+        if not isinstance(form, BaseModel):
+            is_lost = field.is_required()
+        else:
+            is_lost = not keeps_instance and (
+                field.is_required()
+                or (
+                    name in form.model_fields_set
+                    and getattr(form, name) != field.get_default(call_default_factory=True)
+                )
+            )
+        if is_lost:
+            raise InvalidQuestion(
+                f"The field {name!r} of {model_class.__name__} contains a secret, so the form has no input "
+                "for it: every reader of the request could see it. Ask for the ID of a connection instead, "
+                "or use the field's default."
+            )
+        params.pop(keys.get_input_key(model_class, name), None)
+    return params
+
+
+def add_secret_fields(form: BaseModel, values: Mapping[str, Any]) -> dict[str, Any]:
+    """Return form values, completed with the fields of *form* that have no input, and with their secrets."""
+    omitted = {}
+    for name in _list_secret_fields(form):
+        value = getattr(form, name)
+        shown = keys.rename_to_input_keys(type(value), modelform.to_form_value(value))
+        omitted[keys.get_input_key(type(form), name)] = shown
+    completed: dict[str, Any] = restore_secrets(form, {**omitted, **values})
+    return completed
+
+
+def _list_secret_fields(form: Any) -> list[str]:
+    is_instance = isinstance(form, BaseModel)
+    return [
+        name
+        for name, field in (type(form) if is_instance else form).model_fields.items()
+        if _has_secret_type(field.annotation, set())
+        or has_secret(getattr(form, name, None) if is_instance else field.default)
+    ]
+
+
+def _has_secret_type(annotation: Any, seen: set[type]) -> bool:
+    origin = get_origin(annotation) or annotation
+    if _is_secret(origin):
+        return True
+    parts = list(get_args(annotation))
+    if hints.is_model(origin) and origin not in seen:
+        seen.add(origin)
+        parts += [field.annotation for field in origin.model_fields.values()]
+    elif isinstance(origin, type) and origin not in seen:
+        seen.add(origin)
+        if is_dataclass(origin) or issubclass(origin, dict | tuple):
+            with contextlib.suppress(NameError):  # Only Pydantic can resolve a local name.
+                parts += get_type_hints(origin).values()
+    elif hasattr(origin, "__value__") and origin not in seen:  # A type alias.
+        seen.add(origin)
+        parts.append(origin.__value__)
+    return any(_has_secret_type(part, seen) for part in parts)
+
+
 def build_params_with_optional_secrets(form: object) -> dict[str, Any]:
-    """Convert a form to params, in which the secrets of an instance may be left empty."""
+    """Convert a form to params as ``ask()`` did before 0.13, so that a pending question stays the same."""
     params = modelform.convert_form_to_params(form)
     if not isinstance(form, BaseModel):
         return params
@@ -63,20 +137,6 @@ def restore_default_secrets(model_class: type[BaseModel], values: Mapping[str, A
             with contextlib.suppress(ValueError):  # The asterisks of a changed list item stay.
                 restored[key] = restore_secrets(default, restored[key], unchanged=(_ASTERISKS,))
     return restored
-
-
-def build_params_apart_from_defaults(form: object) -> dict[str, Any]:
-    """Convert a form to params, in which no secret of an instance looks like that of the default."""
-    params = modelform.convert_form_to_params(form)
-    if not isinstance(form, BaseModel):
-        return params
-    values = _get_values_by_input_key(form)
-    for key, default in _find_defaults_with_secrets(type(form)).items():
-        param = params.get(key)
-        if param and has_default(param) and values[key] != default and _looks_like(param.value, default):
-            text = json.dumps(param.value).replace(json.dumps(_ASTERISKS), json.dumps(_OTHER_ASTERISKS))
-            params[key] = Param(json.loads(text), description=param.description, **param.schema)
-    return params
 
 
 def _find_defaults_with_secrets(model_class: type[BaseModel]) -> dict[str, Any]:

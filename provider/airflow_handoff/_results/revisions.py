@@ -71,7 +71,7 @@ class Reviser:
             if state.result is not None:
                 restore_key_order(result, state.result)
             comments = list_comments(state, verdict.votes)
-            review = Review(result, state.question.filled_in(edits), comments, self._bind_arguments())
+            review = Review(result, state.real_question.filled_in(edits), comments, self._bind_arguments())
             verdict = _record_passed_edits(state, verdict, edits)
         self._record_round(state, edits)
         shown_result = state.result.value if state.result else None
@@ -104,7 +104,7 @@ class Reviser:
         task: Any = runner.task
         task._expose_question(state)
         masked_body = task.body
-        task.body = state.question.body
+        task.body = state.real_question.body
         try:
             return call_revise(runner.policy.callables["revise"], runner.context, comment, review)
         finally:  # Callbacks and listeners read the attribute too.
@@ -259,10 +259,10 @@ class ResultReviser(Reviser):
         if state.result is None:
             # In a request of an early release, the body may present the result.
             has_result = self._held_result.read_stored_result() is not None
-            return None if has_result else state.question.body
+            return None if has_result else state.real_question.body
         if not state.result.is_private:
             return None
-        body = state.question.body or ""
+        body = state.real_question.body or ""
         if state.result.notice:
             return body.removeprefix(state.result.notice).removeprefix("\n\n")
         return body

@@ -564,7 +564,7 @@ def print_result(result: object, as_json: bool, sentence: str = "") -> None:
         """\
   handoff audit expense_approval/manual__1/manager_approval
   handoff audit --since 2026-01-01T00:00:00Z
-  handoff audit --dag-id expense_approval --format csv > answers.csv
+  handoff audit --dag-id expense_approval --format csv > decisions.csv
   handoff audit --since 2026-01-01T00:00Z --until 2026-03-31T23:59:59Z --format xlsx > q1.xlsx
 """,
         *WRITE_ONLY_EXIT_CODES,
@@ -580,15 +580,16 @@ def print_result(result: object, as_json: bool, sentence: str = "") -> None:
 @click.option("--task-id", help="Filter by task ID.")
 @click.option("--search", help="Search the requests for words, including their values before a correction.")
 @click.option(
-    "--full", is_flag=True, help="Add the other decisions, whether each vote counted, and outcomes."
+    "--answers-only", is_flag=True, help="Omit the other decisions, whether each vote counted, and outcomes."
 )
+@click.option("--full", is_flag=True, expose_value=False, help="Has no effect, because it is the default.")
 @click.option(
     "--format",
     "form",
     type=click.Choice(["table", "json", "csv", "xlsx"]),
     default="table",
     show_default=True,
-    help="xlsx implies --full.",
+    help="xlsx also has the changes and the released rows.",
 )
 @click.option(
     "--bom", is_flag=True, help="Start CSV with a byte order mark, so that Excel reads it as UTF-8."
@@ -602,13 +603,13 @@ def audit(
     dag_id: str | None,
     run_id: str | None,
     task_id: str | None,
-    full: bool,
+    answers_only: bool,
     form: str,
     bom: bool,
     as_json: bool,
     **filters: str | None,
 ) -> None:
-    """List every answer and vote, with its user, time, comment, channel and digest.
+    """List every decision, including timeouts and Mark Success, with its user, time, comment and outcome.
 
     Pass REQUEST (dag/run/task or dag/run/task/map_index) to filter by task instance. In a loop, this includes
     all iterations unless you append /iteration=N.
@@ -621,14 +622,13 @@ def audit(
         query = {"dag_id": ref.dag_id, "run_id": ref.run_id, "task_id": ref.task_id}
         query |= ref.instance
     form = "json" if as_json else form
+    full = not answers_only
     warnings = list[str]()
+    if form == "xlsx" and answers_only:
+        raise InvalidUse("--answers-only cannot be combined with --format xlsx.")
     if form == "xlsx" and sys.stdout.isatty():
         raise InvalidUse("Redirect the workbook to a file: handoff audit --format xlsx > decisions.xlsx")
-    query |= {**filters, "full": None, "rows": None}  # None omits a parameter.
-    if form == "xlsx":
-        query |= {"full": True, "rows": True}
-    elif full:
-        query["full"] = True
+    query |= {**filters, "full": full or None, "rows": form == "xlsx" or None}  # None omits a parameter.
 
     def record_warning(text: str) -> None:
         warnings.append(text)

@@ -380,6 +380,7 @@ class RequestState(_FrozenModel):
     :param held: The digest of the result pending approval, if that is stored elsewhere.
     :param result: That result, for display. Requests from before 0.3 have only their body.
     :param masked_form: The initial or revised form values in which the task has masked a secret, as JSON.
+    :param masked_texts: The shown and the real text of the subject or body, if the task has masked a secret.
     :param result_round: The round in which that result was stored. Before 0.3, no revision replaced it.
     :param asked_again: Why this question replaces one that has been answered. The digest does not cover it.
     :param ti_id: The task instance ID, which changes with each attempt.
@@ -432,6 +433,7 @@ class RequestState(_FrozenModel):
     held: str | None = None
     result: ShownResult | None = None
     masked_form: str | None = None
+    masked_texts: dict[str, tuple[str, str]] = Field(default_factory=dict)
     result_round: int = 1
     asked_again: str | None = None
     try_number: int = 1
@@ -461,6 +463,16 @@ class RequestState(_FrozenModel):
     def table(self) -> ShownTable | None:
         """The table under review, if there is one."""
         return self.result.table if self.result else None
+
+    @property
+    def real_question(self) -> Question:
+        """The question without the masks in its subject and body. Only digests and the Dag's code get it."""
+        real_texts = {
+            name: real
+            for name, (shown, real) in self.masked_texts.items()
+            if getattr(self.question, name) == shown
+        }
+        return self.question.model_copy(update=real_texts) if real_texts else self.question
 
     @property
     def files(self) -> tuple[File, ...]:
@@ -587,17 +599,17 @@ class RequestState(_FrozenModel):
         if self.files or (changed.held is not None and not began_earlier):
             digest = changed._compute_content_digest()
         else:
-            digest = digests.hash_question(question, changed.held)
+            digest = digests.hash_question(changed.real_question, changed.held)
         return changed.model_copy(update={"digest": digest})
 
     def has_digest(self, digest: str) -> bool:
         """Return whether *digest* matches the current question under any formula that covers its files."""
         if digest.startswith(digests.V3_PREFIX) or self.files:
             return digest == self._compute_content_digest()
-        return digests.matches_question(digest, self.question, self.held)
+        return digests.matches_question(digest, self.real_question, self.held)
 
     def _compute_content_digest(self) -> str:
-        question = self.question
+        question = self.real_question
         result = self.result
         table = self.table
         if result is not None and not result.is_private:  # The body only presents the result.

@@ -86,6 +86,17 @@ class Question:
 
 def convert_form_to_params(form: object) -> dict[str, Any]:
     """Convert the ``form`` of a decorator or a question to params."""
-    from airflow_handoff._results import modelform  # Only tasks with a form need it.
+    from airflow_handoff._results import form_secrets  # Only tasks with a form need it.
 
-    return modelform.convert_form_to_params(form)
+    return form_secrets.build_params_without_secrets(form)
+
+
+def convert_declared_form(form: object) -> tuple[dict[str, Any], str | None]:
+    """Return the params of a decorator's form, and why it cannot be asked. A pending one still finishes."""
+    from airflow_handoff._results import modelform
+
+    all_params = modelform.convert_form_to_params(form)
+    try:
+        return convert_form_to_params(form), None
+    except InvalidQuestion as error:
+        return all_params, str(error)

@@ -312,7 +312,7 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
             if overrides[name] is None:
                 del overrides[name]
         overrides = drop_enforced_arguments(self, overrides)
-        return runner.build_state(apply_overrides(self, runner.arguments, overrides))
+        return runner.mask_texts(runner.build_state(apply_overrides(self, runner.arguments, overrides)))
 
     def _find_answer_errors(
         self, runner: RequestRunner, state: RequestState, answer: Answer

@@ -15,7 +15,7 @@ from airflow_handoff._request import arguments
 from airflow_handoff._request.coroutines import await_result
 from airflow_handoff._request.function_arguments import select_context_values
 from airflow_handoff._request.runner import RequestRunner, build_revised_question
-from airflow_handoff._results import form_secrets, hints, modelform, unions
+from airflow_handoff._results import form_secrets, hints, unions
 from airflow_handoff._results.form_models import FilledForm
 from airflow_handoff._results.held import HeldResult, ResultChanged, StoredProposal
 from airflow_handoff._results.prefilled import FormModel, list_prefilled_fields
@@ -331,7 +331,7 @@ def _build_review_form(
 ) -> dict[str, Any]:
     """Return the fields that correct the result, followed by the request's own."""
     if "form" in question_fields:
-        own_params = modelform.convert_form_to_params(question_fields["form"])
+        own_params = form_secrets.build_params_without_secrets(question_fields["form"])
     else:
         own_params = convert_fields_to_params(runner.arguments.form)
     editable = stored_proposal.proposal.fields
@@ -373,7 +373,7 @@ def apply_overrides(
     if isinstance(values.get("defaults"), str):
         values["defaults"] = [values["defaults"]]
     if "form" in values:
-        params = form_secrets.build_params_apart_from_defaults(values["form"])
+        params = form_secrets.build_params_without_secrets(values["form"])
         values["form"] = arguments.build_form_fields(params, dag=operator.get_dag())
         operator.params = arguments.build_default_params(values["form"])
     empty_restrictions = request_args.empty_restrictions

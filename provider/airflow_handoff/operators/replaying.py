@@ -136,8 +136,17 @@ class Conversation:
         with self.turns.take_turn(), self.turns.record_suspension():
             return self._answer_question(name, question, is_strict)
 
+    def _build_params(self, name: str | None, question: Question) -> dict[str, Any]:
+        """Return the form's params. A question from before 0.13 keeps the inputs for its secrets."""
+        all_params = form_secrets.build_params_with_optional_secrets(question.form)
+        identity = (name or question.subject, list(all_params))
+        remaining = self.answered[self.position :]
+        if any((record.get("name"), record.get("fields")) == identity for record in remaining):
+            return all_params
+        return form_secrets.build_params_without_secrets(question.form, keeps_instance=True)
+
     def _answer_question(self, name: str | None, question: Question, is_strict: bool) -> tuple[Answer, Any]:
-        params = form_secrets.build_params_with_optional_secrets(question.form)
+        params = self._build_params(name, question)
         current = _build_record(name, question, params)
         if self.turns.is_other_thread:
             self._let_matching_calls_pass(current, is_strict)
@@ -439,7 +448,7 @@ def _describe_initial_values(params: Mapping[str, Any]) -> str:
 def _describe_form_model(form: object) -> FormModel | None:
     if isinstance(form, BaseModel):
         return FormModel(
-            lambda values: FilledForm(type(form), form_secrets.restore_secrets(form, values)),
+            lambda values: FilledForm(type(form), form_secrets.add_secret_fields(form, values)),
             list_prefilled_fields(form),
         )
     if hints.is_model(form):

@@ -30,7 +30,7 @@ from airflow_handoff.compat.taskflow import DecoratedOperator, task_decorator_fa
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.policy_fields import CONTINUE
 from airflow_handoff.operators.calls import require_call_in_dag
-from airflow_handoff.operators.computed import Computed, Question, convert_form_to_params
+from airflow_handoff.operators.computed import Computed, Question, convert_declared_form
 from airflow_handoff.operators.hitl import (
     ApprovalOperator,
     HITLBranchOperator,
@@ -68,10 +68,11 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
     def __init__(
         self, *, python_callable: Callable[..., Any], form: Form | None = None, **kwargs: Any
     ) -> None:
+        form_error = None
         if form is not None:
             if "params" in self._list_passed_arguments(kwargs):
                 raise InvalidQuestion(_FORM_AND_PARAMS_ERROR)
-            kwargs["params"] = convert_form_to_params(form)
+            kwargs["params"], form_error = convert_declared_form(form)
             object.__setattr__(self, "_given_params", frozenset(kwargs["params"]))
         self.form_model = form if hints.is_model(form) else None
         self._register_models(python_callable, {**vars(self), "form": form})
@@ -81,6 +82,7 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
         withholds_keys = kwargs.pop(WITHHOLD_ARGUMENT, False)
         super().__init__(python_callable=python_callable, **kwargs)
         self._withholds_keys = withholds_keys
+        self._form_error = form_error
 
     @classmethod
     def _register_models(cls, function: Callable[..., Any], operator_args: Mapping[str, Any]) -> None:
@@ -95,6 +97,8 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
         return FunctionRequest(self, runner, self.python_callable, self.form_model)
 
     def _create_state(self, runner: RequestRunner, *, is_new_request: bool = False) -> RequestState:
+        if is_new_request and self._form_error:
+            raise InvalidQuestion(self._form_error)
         return self._create_request(runner).create_state(is_new_request=is_new_request)
 
     def _find_answer_errors(

@@ -492,7 +492,7 @@ def test_audit_as_csv_runs_no_formula(server: ScriptedServer) -> None:
     server.script(
         "GET", "/handoff/v1/audit", httpx.Response(200, json={"entries": [ENTRY], "next_offset": None})
     )
-    (row,) = csv.DictReader(io.StringIO(run("audit", "--format", "csv").output))
+    (row,) = csv.DictReader(io.StringIO(run("audit", "--answers-only", "--format", "csv").output))
     assert row["comment"] == "'=HYPERLINK(1)"
     assert row["map_index"] == "-1"
     assert row["params_input"] == '{"amount": 7}'
@@ -522,7 +522,7 @@ def test_full_audit_in_every_format(server: ScriptedServer) -> None:
     }
     page = {"entries": [entry], "next_cursor": None, "full": True, "withheld": "Only yours."}
     server.script("GET", "/handoff/v1/audit", *(httpx.Response(200, json=page) for _ in range(3)))
-    (row,) = csv.DictReader(io.StringIO(run("audit", "--full", "--format", "csv").stdout))
+    (row,) = csv.DictReader(io.StringIO(run("audit", "--format", "csv").stdout))
     assert (tuple(row)[: len(audit.COLUMNS)], row["values"]) == (audit.COLUMNS, '{"supplier": "Müller"}')
     assert re.search(r"REST API .* no +approved", run("audit", "--full").stdout)
     sheets = read_sheets(io.BytesIO(run("audit", "--format", "xlsx", "--search", "Müller").stdout_bytes))

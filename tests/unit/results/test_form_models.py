@@ -28,8 +28,10 @@ from tests.tiers import list_seeds
 from tests.unit.operators.conversations import AskingRun
 from tests.unit.results.row_types import ModelType, published
 
+from airflow_handoff._results import form_secrets
 from airflow_handoff.compat import comms
 from airflow_handoff.decorators import Question, ask
+from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.state import RequestState
 
 DECORATORS = ("hitl_entry", "hitl", "hitl_branch", "asking")
@@ -65,18 +67,17 @@ def submit_form(driver, decorator, model, values):
     [
         ((int, Field(5000, alias="creditLimit")), {"creditLimit": 200}, 200),
         ((int, Field(5000, exclude=True)), {"x": 200}, 200),
-        ((SecretStr, ...), {"x": "hunter22"}, SecretStr("hunter22")),
         ((SecretStr, SecretStr("preset")), {}, SecretStr("preset")),
         ((Annotated[int, AfterValidator(lambda euros: euros * 100)], ...), {"x": 2}, 200),
         ((list[Credit], ...), {"x": [{"creditLimit": 200}]}, [Credit(creditLimit=200)]),
         ((Json[list[int]], ...), {"x": "[200]"}, [200]),
         ((date, Field(strict=True)), {"x": "2027-01-15"}, date(2027, 1, 15)),
     ],
-    ids=["alias", "excluded", "secret", "secret default", "validator", "nested", "json", "strict"],
+    ids=["alias", "excluded", "secret default", "validator", "nested", "json", "strict"],
 )
 def test_the_next_task_gets_what_was_typed(driver, decorator, field, values, expected):
     """The dump of each of these models is read back differently, or not at all."""
-    model = published(create_model("Form", x=field))
+    model = published(create_model("Form", x=field, note=(str, "")))
     assert submit_form(driver, decorator, model, values).x == expected
 
 
@@ -110,14 +111,20 @@ def test_a_model_that_airflow_can_pass_is_stored_as_its_dump(driver):
     assert comms.serialize_xcom(model) in driver.supervisor.xcoms.values()
 
 
-@pytest.mark.parametrize("default", [..., SecretStr("preset")])
-def test_the_secret_of_an_instance_must_be_entered(driver, default):
-    """Neither its asterisks nor the default of its class take its place."""
-    instance = published(create_model("Form", pin=(SecretStr, default)))(pin="initial")
+@pytest.mark.parametrize("decorator", DECORATORS)
+@pytest.mark.parametrize("annotation", [SecretStr, SecretStr | None, list[dict[str, SecretStr]]])
+def test_a_required_secret_fails_before_asking(driver, decorator, annotation):
+    """Airflow would show what is typed to every reader."""
+    model = published(create_model("Form", pin=(annotation, ...)))
+    arguments = {} if decorator == "asking" else {"form": model, "options": ["OK"]}
     with DAG("d"):
-        operator = task.hitl_entry(task_id="enter", form=instance)(lambda: None)().operator
-    assert not RequestState.from_kwargs(driver.start(operator).kwargs).question.form["pin"].has_default
-    assert submit_form(driver, "asking", instance, {"pin": "typed"}).pin == SecretStr("typed")
+        operator = getattr(task, decorator)(task_id="enter", **arguments)(
+            lambda: ask("?", form=model)
+        )().operator
+        operator >> EmptyOperator(task_id="OK")
+    error = driver.start(operator).error
+    assert isinstance(error, InvalidQuestion)
+    assert "ID of a connection" in str(error)
 
 
 @pytest.mark.parametrize("decorator", ["hitl_entry", "asking"])
@@ -183,40 +190,25 @@ def ask_for_login(driver, **arguments):
     return AskingRun(driver, read_pins)
 
 
-@pytest.mark.parametrize("event", [build_event("Reject"), build_event("Approve", pin=None), TIMEOUT])
+@pytest.mark.parametrize("event", [build_event("Reject"), build_event("Approve", host="z"), TIMEOUT])
 def test_ask_keeps_the_secrets_that_are_not_entered(driver, event):
     """They are neither shown nor stored."""
     timeout = timedelta(microseconds=1) if event is TIMEOUT else None
     run = ask_for_login(driver, defaults="Reject", response_timeout=timeout)
     assert "pin-" not in f"{run.outcome.kwargs} {run.supervisor.row}"
+    assert not {"pin", "replicas"} & run.supervisor.row.params.keys()
     run.resume({**run.outcome.kwargs, "event": event})
     assert run.result == ["pin-a", "pin-b", "pin-c"]
 
 
-def test_a_secret_in_a_list_stays_with_its_item(driver):
-    """A changed item could be any of them, so its asterisks are refused."""
-    run = ask_for_login(driver)
-    last_replica = LOGIN.replicas[1].model_dump(mode="json")
-    run.answer("Approve", replicas=[last_replica | {"host": "d"}])
-    run.answer("Approve", replicas=[last_replica])
-    assert run.result == ["pin-a", "pin-c"]
-
-
-def test_a_decorator_never_passes_on_the_asterisks_of_a_nested_secret(driver):
-    """Its function does not run again, so it cannot keep the secret."""
-    with DAG("d"):
-        operator = task.hitl_entry(task_id="enter", form=Login)(lambda: Question(form=LOGIN))().operator
-    outcome = driver.answer(operator, "OK", pin="typed")
-    assert "'replicas.0.pin'" in RequestState.from_kwargs(outcome.kwargs).refused[-1].reasons[0]
-
-
-@pytest.mark.parametrize("decorator", ["hitl", "hitl_entry"])
-def test_a_rejection_needs_no_nested_secret(driver, decorator):
-    """The user does not have to know it."""
-    with DAG("d"):
-        decorate = getattr(task, decorator)(task_id="enter", form=Login, options=["OK", "Reject"])
-        operator = decorate(lambda: Question(form=LOGIN))().operator
-    assert driver.answer(operator, "Reject", pin="typed").state == "success"
+def test_a_pending_question_keeps_its_inputs_for_secrets(driver, monkeypatch):
+    """Releases before 0.13 had them."""
+    with monkeypatch.context() as patch:
+        old_params = form_secrets.build_params_with_optional_secrets(LOGIN)
+        patch.setattr(form_secrets, "build_params_without_secrets", lambda *_, **__: old_params)
+        run = ask_for_login(driver)
+    run.answer("Approve", pin="typed", replicas=[LOGIN.replicas[1].model_dump(mode="json")])
+    assert run.result == ["typed", "pin-c"]
 
 
 class Database(BaseModel):
@@ -230,6 +222,7 @@ class Database(BaseModel):
 class Job(BaseModel):
     """Has secrets in each kind of default."""
 
+    name: str = "nightly"
     db: Database = Database(password="own")
     replicas: list[Database] = [Database(hostName="b", password="listed")]
     tokens: dict[str, SecretStr] = Field(default_factory=lambda: {"api": SecretStr("made")})
@@ -253,18 +246,10 @@ def test_the_timeout_of_an_entry_keeps_a_nested_default_secret(driver):
     assert driver.supervisor.xcom("enter") == Job()
 
 
-@pytest.mark.parametrize(("entered", "expected"), [("**********", "own"), ("typed", "typed"), ("", "")])
-def test_ask_keeps_the_secret_of_a_default_with_another_change(driver, entered, expected):
-    """Unless the user has replaced or emptied it."""
-    run = AskingRun(driver, lambda: ask("Connect?", form=Job).form.db.password.get_secret_value())
-    run.answer(db={"hostName": "other", "password": entered})
-    assert run.result == expected
-
-
 def test_the_default_never_replaces_the_nested_secret_of_an_instance(driver):
-    """Both would be shown as the same asterisks."""
+    """The function of a decorator does not run again, so the task fails before it asks."""
     instance = Job(db=Database(password="of the instance"))
     with DAG("d"):
-        operator = task.hitl_entry(task_id="enter", form=Job)(lambda: Question(form=instance))().operator
-    outcome = driver.answer(operator, "OK", pin="typed")
-    assert "'db.password'" in RequestState.from_kwargs(outcome.kwargs).refused[-1].reasons[0]
+        decorate = task.hitl(task_id="enter", form=Job, options=["Deploy", "Cancel"])
+        operator = decorate(lambda: Question(form=instance))().operator
+    assert "The field 'db' " in str(driver.start(operator).error)

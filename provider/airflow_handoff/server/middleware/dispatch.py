@@ -45,6 +45,7 @@ class HandoffMiddleware:
 
     * ``PATCH /api/v2/.../hitlDetails`` for a Handoff task goes to the answer service.
     * ``GET /api/v2/.../hitlDetails`` from a browser is extended; see :mod:`.airflow_ui`.
+    * Reads of those details and of the task state store are masked; see :mod:`.secret_values`.
     * Requests that mark, clear or delete task instances are guarded; see :mod:`.marks`.
     * So are changes to XComs and to the task state store; see :mod:`.records`.
     * ``PATCH /execution/task-instances/{ti_id}/run`` checks approvals; see :mod:`.start_check`.
@@ -103,13 +104,12 @@ class HandoffMiddleware:
             await self._serve_record_change(record_match, scope, receive, send)
         elif method == "PATCH" and _ANSWER_PATH.match(path):
             await self._route_answer(scope, receive, send)
+        elif method == "GET" and "/hitlDetails" in path:
+            await self._serve_masked(self._serve_hitl_details, None, scope, receive, send)
         elif (
-            method == "GET"
-            and "/hitlDetails" in path
-            and _is_browser(scope)
-            and (ui := _try_import("middleware.airflow_ui"))
+            method == "GET" and (store_match := _RECORD_PATH.match(path)) and store_match[4] == "state-store"
         ):
-            await self._transform_response(ui.extend_hitl_details, {200}, scope, receive, send)
+            await self._serve_masked(self.app, store_match[1], scope, receive, send)
         elif (
             method == "POST"
             and _NEW_RUN_PATH.match(path)
@@ -120,6 +120,20 @@ class HandoffMiddleware:
             await self._serve_with_guards(scope, receive, send)
         else:
             await self.app(scope, receive, send)
+
+    async def _serve_hitl_details(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if _is_browser(scope) and (ui := _try_import("middleware.airflow_ui")):
+            await self._transform_response(ui.extend_hitl_details, {200}, scope, receive, send)
+        else:
+            await self.app(scope, receive, send)
+
+    async def _serve_masked(
+        self, app: ASGIApp, dag_id: str | None, scope: Scope, receive: Receive, send: Send
+    ) -> None:
+        if secret_values := _try_import("middleware.secret_values"):
+            await secret_values.serve_masked(app, dag_id, scope, receive, send)
+        else:
+            await app(scope, receive, send)
 
     async def _serve_with_guards(self, scope: Scope, receive: Receive, send: Send) -> None:
         from airflow_handoff.server.middleware.fallback import report_unknown_approvals
@@ -220,7 +234,14 @@ class HandoffMiddleware:
     def _add_client_to_scope(self, scope: Scope) -> Scope:
         from airflow_handoff.server.client import AirflowClient
 
-        return {**scope, AIRFLOW_CLIENT_KEY: AirflowClient(self.app, scope)}
+        return {**scope, AIRFLOW_CLIENT_KEY: AirflowClient(self._serve_own_call, scope)}
+
+    async def _serve_own_call(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Serve a call from Handoff's endpoints, which pass on what they read."""
+        if scope["method"] == "GET" and scope["path"].endswith("/hitlDetails"):
+            await self._serve_masked(self.app, None, scope, receive, send)
+        else:
+            await self.app(scope, receive, send)
 
     def _is_setting_enabled(self, name: str) -> bool:
         if name not in self._switches:
