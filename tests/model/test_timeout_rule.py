@@ -77,3 +77,20 @@ def test_a_timeout_does_not_approve_a_rejected_question(airflow, body, state):
     run.answer("ask", "Reject", comment="Shorter")
     time_out(run)
     assert run.state("ask") == state
+
+
+@pytest.mark.parametrize(("increase", "paid"), [(0, []), (1, [{"n": 91}])])
+@pytest.mark.parametrize("is_retried", [False, True])
+def test_a_timeout_does_not_release_a_correction_that_was_rejected(airflow, increase, paid, is_retried):
+    def revise(context, comment, review):
+        return Question(result={"n": review.result["n"] + increase})
+
+    rounds = {"revise": revise, "max_rounds": 2, **AUTO_APPROVE, **RETRY}
+    run = Review(airflow, {"n": 900}, edit=True, required_approvals=2, **rounds)
+    run.approve("ada", n=90)
+    body = {"options": ["Reject"], "comment": "Too low"}
+    airflow.call("bob", "POST", f"{run.api}/answer/review", json=body).raise_for_status()
+    airflow.advance(run.dag_id, kill_after=1 if is_retried else None)
+    assert run.state("review") == "pending"
+    time_out(run)
+    assert run.paid == paid

@@ -752,7 +752,10 @@ class RequestRunner:
 
         :raises InvalidQuestion: If that is an invalid question.
         """
-        state = transitions.record_rejected_draft(state)
+        rejected = state
+        if state.result is not None and state.result.is_outdated:  # A retry has recovered a correction.
+            rejected = self.task._apply_corrections(self, state, get_default_values(state.question.form))
+        state = transitions.record_rejected_draft(state, timeouts.list_draft_digests(rejected))
         revised_fields = revision.said() if isinstance(revision, QuestionChange) else {}
         if "attachments" in revised_fields:
             attachments = uploads.store_attachments(self.context["ti"], revised_fields["attachments"])

@@ -5,9 +5,11 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 from typing import Literal, NamedTuple
 
+from airflow_handoff.hitl.digest import hash_value
 from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.state import RequestState
 
@@ -98,9 +100,28 @@ def uses_handoff_features(state: RequestState) -> bool:
     return bool(state.policy or state.held or state.files or state.signed_links)
 
 
+def list_draft_digests(state: RequestState) -> list[str]:
+    """Return the digests that identify a draft. That of a result does not change with its corrections."""
+    digests = [state.held or state.digest]
+    is_corrected = any(vote.changed for vote in (*state.earlier, *state.votes))
+    if is_corrected and (shown_digest := _hash_shown_result(state)):
+        digests.append(shown_digest)
+    return digests
+
+
+def _hash_shown_result(state: RequestState) -> str | None:
+    result = state.result
+    if result is None or (result.value is None and result.table is None):
+        return None
+    rows_digest = result.table.released.sha256 if result.table else None
+    return hash_value([json.loads(result.value or "null"), rows_digest, result.attached])
+
+
 def _shows_rejected_draft(state: RequestState) -> bool:
+    if not state.rejected_drafts:
+        return False
     if state.held is not None:
-        return state.held in state.rejected_drafts
+        return state.held in state.rejected_drafts or _hash_shown_result(state) in state.rejected_drafts
     return any(map(state.has_digest, state.rejected_drafts))
 
 

@@ -185,9 +185,9 @@ def record_notified(
     return state.model_copy(update=updates)
 
 
-def record_rejected_draft(state: RequestState) -> RequestState:
-    """Record that users have rejected what the request shows, so that no timeout releases it."""
-    return state.model_copy(update={"rejected_drafts": (*state.rejected_drafts, state.held or state.digest)})
+def record_rejected_draft(state: RequestState, digests: Iterable[str]) -> RequestState:
+    """Record that users have rejected a draft, so that no timeout releases it."""
+    return state.model_copy(update={"rejected_drafts": (*state.rejected_drafts, *digests)})
 
 
 def assume_announced(state: RequestState) -> RequestState:
