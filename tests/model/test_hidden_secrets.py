@@ -7,9 +7,11 @@ from airflow.sdk import Param
 from airflow.sdk.log import mask_secret
 from tests.model.reviews import Review
 from tests.model.roles import add_user
+from tests.model.run import Run
+from tests.model.scenarios import APPROVAL
 from tests.model.test_complete_record import RETRY, Asking
 
-from airflow_handoff.compat.versions import get_airflow_version
+from airflow_handoff.compat.versions import HAS_AUDIT_LOGS_ALL, get_airflow_version
 from airflow_handoff.decorators import Question, ask, once, task
 
 APPROVE = {"options": ["Approve"]}
@@ -95,3 +97,13 @@ def test_a_role_without_xcoms_reads_no_secret(airflow):
     run.approve("ada", code="typed-4711")
     assert find_text(run, "admin", "typed-4711")
     assert find_text(run, "no_xcoms", "typed-4711") == []
+
+
+@pytest.mark.skipif(not HAS_AUDIT_LOGS_ALL, reason="Airflow has no global audit permission")
+def test_a_backup_without_the_delegations_fails(airflow, cli, monkeypatch, tmp_path):
+    add_user(airflow, "dag_auditor", "Auditor", without="All Audit Logs")
+    Run(airflow, APPROVAL).delegate("ada", "bob")
+    call = airflow.call
+    monkeypatch.setattr(airflow, "call", lambda _, *args, **kwargs: call("dag_auditor", *args, **kwargs))
+    result = cli("backup", tmp_path / "backup.zip")
+    assert (result.exit_code, (tmp_path / "backup.zip").exists()) == (3, True), result.output

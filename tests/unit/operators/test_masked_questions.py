@@ -7,6 +7,7 @@ from airflow.sdk import DAG, task
 from airflow.sdk._shared.secrets_masker import SecretsMasker
 from dev.harness import build_event
 from tests.unit.operators.conversations import AskingRun
+from tests.unit.operators.test_callback import posted, waits
 
 from airflow_handoff.compat import secrets
 from airflow_handoff.compat.masking import Masker
@@ -70,3 +71,15 @@ def test_a_later_process_masks_the_next_draft(driver, know):
     know()
     driver.resume(operator, outcome, build_event("Reject", comment="Again"))
     assert (bodies, driver.supervisor.row.body) == (["It is p@ss word"], "It is ***, again")
+
+
+def test_a_fatal_payload_is_masked_but_identified(driver):
+    """A vote on one token must not count for another."""
+    digests = set()
+    for token in ("first-value", "second-value"):
+        operator = waits(on_fatal="hitl_escalate", escalate_to=["ada"])
+        asked = driver.resume(operator, driver.start(operator), posted("fatal", {"token": token}))
+        assert token not in driver.supervisor.row.body
+        digests.add(asked.handoff["digest"])
+        driver.supervisor.variables.clear()  # It keeps the callback for a restart.
+    assert len(digests) == 2
