@@ -23,6 +23,7 @@ _MODULES = (
     "hitl.delegation",
     "hitl.presentation.status",
     "operators.function_requests",
+    "operators.rejections",
     "triggers.hitl",
 )
 

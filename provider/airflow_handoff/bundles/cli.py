@@ -9,9 +9,8 @@ from pathlib import Path
 
 import click
 
-from airflow_handoff.bundles import NATIVE_DAG_SCHEMA
+from airflow_handoff.bundles import AIRFLOW_3_3_SCHEMA, NATIVE_DAG_SCHEMA
 from airflow_handoff.output import json_option
-from airflow_handoff.wire.limits import OLDEST_SCHEMA_VERSION
 
 # Commands import their dependencies lazily to keep the CLI fast.
 
@@ -53,7 +52,7 @@ def bundle() -> None:
 )
 @click.option(
     "--schema",
-    type=click.Choice([OLDEST_SCHEMA_VERSION, NATIVE_DAG_SCHEMA]),
+    type=click.Choice([AIRFLOW_3_3_SCHEMA, NATIVE_DAG_SCHEMA]),
     default=NATIVE_DAG_SCHEMA,
     show_default=True,
     help="The supervisor schema to declare. Airflow 3.3's own coordinator needs the older one.",

@@ -348,7 +348,11 @@ async def _queue_early_callback(service: AnswerService, incoming: IncomingCallba
 
 def _check_map_index(task_key: TaskKey) -> None:
     """Refuse an early callback that no instance of its task would ever read."""
-    graph = graphs.read_graph(task_key.dag_id, records.read_run_version(task_key.dag_id, task_key.run_id))
+    version_id = records.read_run_version(task_key.dag_id, task_key.run_id)
+    try:
+        graph = graphs.read_graph(task_key.dag_id, version_id)
+    except graphs.DagVersionNotFound:
+        return
     node = graph.nodes.get(task_key.task_id) if graph else None
     if node is None or node.is_mapped == (task_key.map_index >= 0):
         return
