@@ -55,12 +55,12 @@ def test_provider_discovery_imports_nothing():
 
 
 def test_the_plugin_entry_point_is_light():
-    """What Airflow loads as our plugin brings no web framework, template engine or HTTP client of its own."""
+    """What Airflow loads as our plugin brings no web framework or HTTP client. Airflow itself needs Jinja."""
     entries = [
         e for e in distribution("airflow-provider-handoff").entry_points if e.group == "airflow.plugins"
     ]
     for entry in entries:
-        ours = "import airflow.plugins_manager, airflow.listeners\n"
+        ours = "import airflow.plugins_manager, airflow.listeners, jinja2\n"
         ours += f"before = set(sys.modules)\nimport {entry.module}"
         assert tops(loaded_by(ours)) <= {"airflow_handoff", "airflow"}
 

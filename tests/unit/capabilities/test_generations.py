@@ -249,7 +249,7 @@ def test_sdks_with_the_same_name_can_share_a_matrix():
 @pytest.mark.parametrize(
     ("more", "limit"),
     [
-        ("#" * 2**20, "characters"),
+        ("#" * 2**20, "bytes"),
         ("".join(f"  d{n}: 1\n" for n in range(5000)), "keys"),
         ("  d: 1\n" * 5000, "keys"),
     ],

@@ -177,9 +177,9 @@ def test_base_path_is_stripped(root, path, expected):
 
 @pytest.mark.slow
 def test_loading_the_plugin_imports_nothing_heavy():
-    """Every Airflow process loads the plugin."""
+    """Every Airflow process loads the plugin. Workers and schedulers have imported Jinja before that."""
     code = (
-        "import airflow.plugins_manager, sys; before = set(sys.modules); "
+        "import airflow.plugins_manager, jinja2, sys; before = set(sys.modules); "
         "import airflow_handoff.server.plugin; "
         "print(*sorted(m for m in set(sys.modules) - before))"
     )
@@ -190,6 +190,7 @@ def test_loading_the_plugin_imports_nothing_heavy():
     } == set()
     ours = {m.removeprefix("airflow_handoff.server") for m in loaded if m.startswith("airflow_handoff.")}
     small_modules = ("_schema", "_schema.keys", "_airflow", "_airflow.routes", "compat", "compat.executors")
+    small_modules += ("_preloading",)
     assert ours - {f"airflow_handoff.{name}" for name in small_modules} <= {
         "",
         ".plugin",

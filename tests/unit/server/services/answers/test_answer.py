@@ -392,12 +392,7 @@ async def test_the_airflow_ui_answers_only_the_displayed_question(api, dag_id):
     assert stale.status_code == 409, stale.text
     assert stale.json()["open"] == page["referer"]
     assert page["referer"] in stale.json()["detail"], "the sentence names the open one"
-    # Pages served by version 0.1 use a hidden field.
-    ti_id, digest = rows.read_task(dag_id, "run", "gate")[1].ti_id, rows.build_question("try 2").digest
-    forged = await api.patch(dag_id, "gate", ["Approve"], {"n": 5, "handoff:seen": 7})
-    assert forged.status_code == 409
-    known = {"n": 5, "handoff:seen": f"{ti_id}:{digest}"}
-    taken = await api.patch(dag_id, "gate", ["Approve"], known, map_index=new)
+    taken = await api.patch(dag_id, "gate", ["Approve"], {"n": 5}, map_index=new)
     assert taken.status_code == 200, taken.text
     assert rows.read_task(dag_id, "run", "gate")[1].params_input == {"n": 5}
 

@@ -266,15 +266,16 @@ async def test_manual_answer_is_disabled_by_default(api: Api, dag_id: str) -> No
 
 
 async def test_callback_with_bearer_token(api: Api, dag_id: str) -> None:
-    """It requires permission to answer. Cookies are not accepted."""
+    """It requires permission to edit Variables. Cookies are not accepted."""
     wait_for_callback(dag_id)
     assert (await post(api, dag_id, GOOD, headers={})).status_code == 401
     assert (await post(api, dag_id, GOOD, headers={}, user="admin", cookie=True)).status_code == 401
     assert (await post(api, dag_id, GOOD, headers={}, user="viewer")).status_code == 403
-    response = await post(api, dag_id, GOOD, headers={}, user="alice")
+    assert (await post(api, dag_id, GOOD, headers={}, user="alice")).status_code == 403
+    response = await post(api, dag_id, GOOD, headers={}, user="admin")
     assert response.status_code == 200, response.text
     (line,) = audit_log.read_entries(("handoff_answer",), dag_ids=[dag_id], limit=10)
-    assert line.owner == "alice"
+    assert line.owner == "admin"
 
 
 async def test_early_callbacks_are_stored(api: Api, dag_id: str) -> None:
