@@ -75,7 +75,7 @@ class _Reader:
         for index, detail in enumerate(details := content.get("hitl_details", [content])):
             task_key = parse_task_key(detail)
             masked = _mask_form(detail)
-            has_secret = any(value != detail.get(name) for name, value in masked.items())
+            has_secret = any(value != (detail.get(name) or {}) for name, value in masked.items())
             if task_key and has_secret and not self._may_access("GET", "XCOM", task_key.dag_id):
                 if self._may_answer(detail, task_key.dag_id):
                     del masked["params"]

@@ -16,7 +16,7 @@ def preview(monkeypatch):
 
     def build_previews(contents):
         reader = attachments.request_files.FileReader
-        monkeypatch.setattr(reader, "read_file", lambda _self, _record, file: contents[file.name])
+        monkeypatch.setattr(reader, "read_file", lambda _self, _record, file, **_: contents[file.name])
         files = [File.from_content(name, data or b"") for name, data in contents.items()]
         return attachments.build_previews(None, files)
 
