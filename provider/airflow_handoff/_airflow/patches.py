@@ -132,6 +132,15 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             reach="shared",
         ),
         Patch(
+            "secret-values",
+            ("server.middleware.secret_values",),
+            "Reads the responses with HITL details or the task state store. If one has a secret, the request "
+            "is authenticated twice.",
+            "Masks once() results and typed passwords for a user who may not read the Dag's XComs.",
+            routes=(f"GET {REQUEST}",),
+            reach="shared",
+        ),
+        Patch(
             "start-check",
             ("server.middleware.start_check", "server.middleware.fallback", "_store.starts"),
             "Checks `PATCH /execution/task-instances/.../run`. In other Dags, this adds one query.",
