@@ -87,6 +87,7 @@ READS = [
     Read("/history", "", DECIDED, READERS),
     Read("/history", "dag={dag_id}", DECIDED, READERS),
     Read("/history/export", "dag={dag_id}", DECIDED, AUDITORS),
+    Read("/history/export.csv", "dag={dag_id}", DECIDED, AUDITORS),
     Read("/out-of-office", "", "<form", APPROVERS | {"foreign_approver"}),
 ]
 #: Three redirects, and the routes that a token authorizes instead of a role.

@@ -128,7 +128,8 @@ def test_a_retry_that_restores_a_round_does_not_ask_again(airflow):
 
 
 @pytest.mark.parametrize(
-    ("body", "note"), [("Draft {{ ti.try_number }}", "asked again"), ("Draft", "counted")]
+    ("body", "note"),
+    [("Draft {{ ti.try_number }}", "not counted · attempt 1"), ("Draft", "attempt 1 · counted in attempt 2")],
 )
 def test_the_timeline_says_whether_a_retry_has_counted_an_answer(airflow, monkeypatch, body, note):
     """The first attempt has recorded its outcome before it fails."""
@@ -142,6 +143,6 @@ def test_the_timeline_says_whether_a_retry_has_counted_an_answer(airflow, monkey
     run.approve("ada")
     for _ in ("before the next answer", "after it"):
         page = airflow.call("ada", "GET", f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=ask").text
-        assert re.findall("(asked again|counted) in attempt 2", page) == [note]
+        assert re.findall("(?:not counted · )?attempt 1(?: · [a-z ]+ 2)?", page) == [note]
         run.answer("bob")
         run.advance()
