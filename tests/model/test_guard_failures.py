@@ -83,6 +83,14 @@ def test_moved_model_stops_only_dags_with_approvals(airflow, move_model):
         assert (response.status_code, "handoff doctor" in response.json()["detail"]) == (503, True)
 
 
+def test_moved_model_withholds_only_what_cannot_be_masked(airflow, move_model):
+    ours = Payments(airflow, guarded)
+    move_model("airflow.jobs.job.Job")
+    other = Payments(airflow, unguarded)
+    statuses = [airflow.call("bob", "GET", f"{run.path}/hitlDetails").status_code for run in (ours, other)]
+    assert statuses == [503, 200]
+
+
 def test_dag_with_approvals_runs_without_its_guards_after_a_model_has_moved(airflow, move_model, configure):
     configure("guards", "False")
     run = Payments(airflow, guarded)

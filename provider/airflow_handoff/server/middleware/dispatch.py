@@ -133,7 +133,7 @@ class HandoffMiddleware:
         if secret_values := _try_import("middleware.secret_values"):
             await secret_values.serve_masked(app, dag_id, scope, receive, send)
         else:
-            await app(scope, receive, send)
+            await self._serve_fallback(scope, receive, send)
 
     async def _serve_with_guards(self, scope: Scope, receive: Receive, send: Send) -> None:
         from airflow_handoff.server.middleware.fallback import report_unknown_approvals
