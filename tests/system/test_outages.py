@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import shutil
 import signal
 
 import pytest
@@ -76,12 +75,15 @@ def test_a_program_that_is_killed_during_an_outage_is_retried(tmp_path):
 
 @pytest.mark.full
 @pytest.mark.parametrize(
-    ("version", "executor"), [("3.4", "LocalExecutor"), ("3.4", "CeleryExecutor"), ("3.1", "LocalExecutor")]
+    ("version", "executor"),
+    [
+        ("3.4", "LocalExecutor"),
+        pytest.param("3.4", "CeleryExecutor", marks=pytest.mark.needs("redis-server")),
+        ("3.1", "LocalExecutor"),
+    ],
 )
 def test_requests_survive_an_outage_without_retries(version, executor):
     """A request whose deadline passes meanwhile fails, and so does one of the standard provider."""
-    if executor == "CeleryExecutor" and not shutil.which("redis-server"):
-        pytest.skip("needs redis-server")
     users = {"admin": "admin", "ada": "user", "bob": "user"}
     options = {"database": "postgresql", "executor": executor, "users": users, "dag_files": ["outage.py"]}
     with Stack(version, ROOT / "tests/chaos/dags", **options) as stack:
