@@ -1,4 +1,4 @@
-"""Tell an empty list of users that a Dag has written, which means anyone, from one that a run computed."""
+"""Distinguish a literal empty list of users, which means anyone, from one that a run has computed."""
 
 from __future__ import annotations
 

@@ -134,7 +134,7 @@ def format_value(value: object) -> str:
 
 
 def describe_change(change: Change, masked_value: Any) -> str:
-    """Tell a user what has become of their correction.
+    """Describe how validation has changed a user's correction.
 
     :param masked_value: The whole validated value, with its secrets masked.
     """

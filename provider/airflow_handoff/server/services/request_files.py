@@ -66,7 +66,7 @@ class FileReader:
 
 
 def check_file(record: RequestRecord, sha256: str, size: int, timeout: float) -> FileCheck:
-    """Tell a task whether approvers can open one of its files."""
+    """Return whether approvers can open a file of a request."""
     copy = _find_copy(record, sha256)
     if isinstance(copy, file_contents.StoredCopy):
         return object_reads.read_back(record, sha256, size, timeout)
