@@ -102,7 +102,9 @@ def test_a_role_without_xcoms_reads_no_secret(airflow):
 @pytest.mark.skipif(not HAS_AUDIT_LOGS_ALL, reason="Airflow has no global audit permission")
 def test_a_backup_without_the_delegations_fails(airflow, cli, monkeypatch, tmp_path):
     add_user(airflow, "dag_auditor", "Auditor", without="All Audit Logs")
-    Run(airflow, APPROVAL).delegate("ada", "bob")
+    run = Run(airflow, APPROVAL)
+    run.delete_audit_log()  # A backup of every Dag would also read the files of other tests.
+    run.delegate("ada", "bob")
     call = airflow.call
     monkeypatch.setattr(airflow, "call", lambda _, *args, **kwargs: call("dag_auditor", *args, **kwargs))
     result = cli("backup", tmp_path / "backup.zip")
