@@ -103,6 +103,7 @@ def test_arguments_reach_the_parameters(run: Any) -> None:
     for language in ("python", "rust", "go"):
         assert run.xcom(f"{language}_hosted") == ["eu", 3, 0.25]
         assert not newer or run.xcom(language) == ["eu", 3, 0.25]
+    assert not newer or run.xcom("go_defaults") == ["us", 7, 0.5]
 
 
 def noted(language: str) -> Any:

@@ -142,10 +142,16 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         ),
         Patch(
             "start-check",
-            ("server.middleware.start_check", "server.middleware.fallback", "_store.starts"),
+            (
+                "server.middleware.start_check",
+                "server.middleware.stub_options",
+                "server.middleware.fallback",
+                "_store.starts",
+            ),
             "Checks `PATCH /execution/task-instances/.../run`. In other Dags, this adds one query.",
             "Stops a task whose approval is pending, missing or rejected. Tells the others that they can "
-            "push their keys in one call. Keeps the default of a program from overruling a user.",
+            "push their keys in one call, and a stub its options. "
+            "Keeps the default of a program from overruling a user.",
             setting="start_check",
             routes=("PATCH /execution/task-instances/{task_instance_id}/run",),
             requires=(

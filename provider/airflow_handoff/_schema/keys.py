@@ -131,6 +131,8 @@ class Call:
 
 
 CALLS = tuple(key for name, key in vars(Call).items() if name.isupper())
+#: With this header, the reply that starts a task has the value of ``Call.TASK_DETAILS`` as a variable.
+OPTIONS_HEADER = "handoff-task-details"
 #: The XComs that tasks push in the ordinary way. The others are read from the database.
 _BACKEND_XCOM_KEYS = (
     XCom.OUTCOME,

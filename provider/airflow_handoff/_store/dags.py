@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from airflow.configuration import conf
 from airflow.models.dag import DagModel
 from airflow.models.dag_version import DagVersion
+from airflow.models.dagcode import DagCode
 from airflow.models.dagrun import DagRun
 from airflow.models.serialized_dag import SerializedDagModel
 from airflow.models.taskinstance import TaskInstance as TI
@@ -150,6 +151,32 @@ def _deserialize_and_cache_dag(version_id: Any) -> Any:
         dag = model.dag
         _DESERIALIZED_DAGS.put((version_id, model.dag_hash), dag, size=len(dag.task_dict))
     return dag
+
+
+class SourceVersion(NamedTuple):
+    """Identifies the source and the tasks of a Dag version. Airflow can update either in place."""
+
+    dag_id: str
+    dag_version_id: str
+    dag_hash: str
+    source_hash: str
+
+
+def read_source_version(ti_id: str) -> SourceVersion | None:
+    """Return the version that a task instance runs, or ``None`` if its source is not stored."""
+    query = select(TI.dag_id, TI.dag_version_id, SerializedDagModel.dag_hash, DagCode.source_code_hash).where(
+        TI.id == to_id_column_type(TI.id, ti_id),
+        SerializedDagModel.dag_version_id == TI.dag_version_id,
+        DagCode.dag_version_id == TI.dag_version_id,
+    )
+    return next((SourceVersion(*map(str, row)) for row in fetch_rows(query)), None)
+
+
+def read_source(dag_version_id: str) -> str:
+    """Return the source of a Dag version's file."""
+    column = DagCode.dag_version_id
+    query = select(DagCode.source_code).where(column == to_id_column_type(column, dag_version_id))
+    return fetch_scalar(query) or ""
 
 
 def read_params(ti_id: str) -> dict[str, Any]:

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import contextlib
 import logging
-from functools import cached_property
 from typing import Any
 
 from airflow_handoff._airflow.supervisor.limits import (
     LimitUnknown,
     TaskOptions,
     fetch_task_options,
-    list_ignored_settings,
+    request_options_with_start,
+    take_task_options,
 )
 from airflow_handoff._airflow.supervisor.native import is_native_dag_file
 from airflow_handoff._airflow.supervisor.task import TaskSupervisor
@@ -33,6 +33,7 @@ class Attempt:
         self._workload = workload
         self._settings = settings
         self._ignored_options: list[str] = []
+        self._options: TaskOptions | None = None
         #: The startup details, once the task has started.
         self.details: dict[str, Any] = {}
 
@@ -43,7 +44,11 @@ class Attempt:
         :returns: The error message if the task's code must not run.
         :raises Exception: If the API server does not allow the task to start.
         """
+        is_native = is_native_dag_file(self._workload.dag_rel_path)
+        if not is_native:
+            request_options_with_start(self._workload.client)
         self.details = self.supervisor.start_task()
+        self._options = take_task_options(self.details)
         try:
             self.supervisor.clear_xcoms(self.details)
         except Exception as error:
@@ -56,15 +61,14 @@ class Attempt:
                 f"The program's schema version cannot represent {', '.join(lost_fields)}, so it could read "
                 "the wrong values for its arguments. Build it with a newer SDK."
             )
-        if is_native_dag_file(self._workload.dag_rel_path):
-            self._ignored_options = list_ignored_settings()
-            return None
+        if is_native:
+            return stubs.find_native_user_error()
         return self._apply_options()
 
     def fetch_timeout(self) -> float | None:
         """Return the Dag's ``execution_timeout`` in seconds, or log why it is not available."""
         try:
-            return self._options.timeout_seconds
+            return self._read_options().timeout_seconds
         except Exception as error:
             reason = str(error) or type(error).__name__
             self._log_warning(f"Cannot enforce an execution_timeout set in the Dag: {reason}")
@@ -84,15 +88,16 @@ class Attempt:
             self.supervisor.log_message(logging.INFO, f"The task will be retried: {report.retry_reason}", {})
         return self.supervisor.finish_task(exit_code, failure)
 
-    @cached_property
-    def _options(self) -> TaskOptions:
-        """The task's options from the API server. An error is raised, and the next access tries again."""
-        return fetch_task_options(self._workload.client, self._workload.ti)
+    def _read_options(self) -> TaskOptions:
+        """Return the task's options from the API server. After an error, the next call tries again."""
+        if self._options is None:
+            self._options = fetch_task_options(self._workload.client, self._workload.ti)
+        return self._options
 
     def _apply_options(self) -> str | None:
         """Apply the options of a stub, and return the error message if that is not possible."""
         try:
-            options = self._options
+            options = self._read_options()
         except LimitUnknown as error:
             if self._settings.strict_options:
                 return f"The coordinator has strict_options set, but cannot read the task's options: {error}"
@@ -109,7 +114,18 @@ class Attempt:
         option_error = stubs.find_option_error(options, is_strict=self._settings.strict_options)
         if option_error or self._settings.ignores_arguments:
             return option_error
-        return stubs.find_argument_error(options, self.details, self.supervisor.lost_arguments)
+        argument_error = stubs.find_argument_error(options, self.details, self.supervisor.lost_arguments)
+        return argument_error or self._pass_defaults(options)
+
+    def _pass_defaults(self, options: TaskOptions) -> str | None:
+        """Add the defaults that Airflow has not stored, or return the error message."""
+        try:
+            bindings = stubs.bind_defaults(options, can_pass=self.supervisor.passes_arguments)
+        except stubs.LostDefault as error:
+            return str(error)
+        if bindings:
+            self.details["ti_context"]["arg_bindings"] = bindings
+        return None
 
     def _warn_about_ignored_options(self, report: Terminal | None) -> None:
         names = self._ignored_options
@@ -124,7 +140,7 @@ class Attempt:
         if problem is None:
             return
         with contextlib.suppress(Exception):  # Without the plugin, the mapped tasks are unknown.
-            if names := ", ".join(self._options.mapped_dependents):
+            if names := ", ".join(self._read_options().mapped_dependents):
                 message = f"Airflow cannot expand {names} over the result of this task, because {problem}."
                 self.supervisor.log_message(logging.ERROR, message, {})
 

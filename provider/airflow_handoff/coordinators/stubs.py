@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
+import ast
+import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 from airflow_handoff._airflow.supervisor import limits
-from airflow_handoff._airflow.supervisor.config import get_default_impersonation, is_current_user
+from airflow_handoff._airflow.supervisor.config import (
+    SCHEMA_WITH_ARGUMENTS,
+    get_default_impersonation,
+    is_current_user,
+)
 from airflow_handoff._airflow.supervisor.limits import TaskOptions
+from airflow_handoff.exceptions import HandoffError
 
 MAPPED_ARGUMENTS_ERROR = (
     "Airflow does not pass the arguments of expand() or partial() to a @task.stub. Use @task.runtime "
@@ -23,6 +30,10 @@ _CHECKED_OPTIONS = (
     limits.MAPPED_ARGUMENTS,
     limits.TEMPLATED_ARGUMENTS,
 )
+
+
+class LostDefault(HandoffError):
+    """Raised if a program would not get a default in the signature of its stub."""
 
 
 def list_harmless_options(options: TaskOptions) -> list[str]:
@@ -55,6 +66,47 @@ def find_option_error(options: TaskOptions, *, is_strict: bool) -> str | None:
     # The task can emit the events of its outlets itself.
     names = [name for name in list_harmless_options(options) if name != "outlets"]
     return describe_ignored_options(names) if is_strict and names else None
+
+
+def find_native_user_error() -> str | None:
+    """Return why a task of a native Dag would run as another user than the settings name."""
+    user = get_default_impersonation()
+    if not user or is_current_user(user):
+        return None
+    return (
+        f"This task would run as the worker's user, although [core] default_impersonation is {user!r}. "
+        "Airflow applies that setting to Python tasks only. Run native Dags on workers that run as that "
+        "user, or that do not have the setting."
+    )
+
+
+def bind_defaults(options: TaskOptions, *, can_pass: bool) -> list[dict[str, Any]]:
+    """
+    Return the bindings that Airflow would have stored if the stub's call had an argument.
+
+    :param can_pass: Whether the program can receive arguments.
+    :raises LostDefault: If it would run without a default.
+    """
+    if can_pass:
+        return [_bind_default(name, expression) for name, expression in options.defaults.items()]
+    if names := [name for name, expression in options.defaults.items() if expression != "None"]:
+        raise LostDefault(
+            f"The program would not receive the defaults in the stub's signature ({', '.join(names)}), which "
+            f"takes Airflow 3.4 and schema {SCHEMA_WITH_ARGUMENTS}. If the program has the same defaults, "
+            f"remove them from the stub. Otherwise use `@task.runtime`."
+        )
+    return []
+
+
+def _bind_default(name: str, expression: str | None) -> dict[str, Any]:
+    try:
+        value = json.loads(json.dumps(ast.literal_eval(expression or ""), allow_nan=False))
+    except (SyntaxError, TypeError, ValueError):
+        raise LostDefault(
+            f"Airflow stores the defaults in a stub's signature only if its call has an argument, and the "
+            f"default of {name} cannot be read from the Dag file. Pass {name} in the call."
+        ) from None
+    return {"name": name, "kind": "literal", "value": value, "from_default": True}
 
 
 def find_argument_error(

@@ -36,5 +36,6 @@ func note(ctx *handoff.Context) (any, error) {
 func main() {
 	priced := handoff.Typed(price)
 	tasks := handoff.New().Task("sdks_go", "double", double).Task("runtime_note_go", "note", note)
+	tasks.Task("runtime_arguments", "go_defaults", priced)
 	os.Exit(tasks.Task("runtime_arguments", "go", priced).Task("runtime_arguments", "go_hosted", priced).Run())
 }

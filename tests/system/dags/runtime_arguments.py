@@ -30,6 +30,13 @@ def runtime_arguments():
 
         stub(given, 3)
 
+    if get_airflow_version() >= (3, 4):
+
+        @task.stub(queue="go")
+        def go_defaults(region="us", limit=7, *, ratio=0.5): ...
+
+        go_defaults()
+
 
 def noted(language):
     @dag(dag_id=f"runtime_note_{language}", schedule=None)

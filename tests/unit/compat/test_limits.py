@@ -85,15 +85,17 @@ def test_options_are_read_for_plain_and_mapped_stubs(monkeypatch: pytest.MonkeyP
     serializer = serialized_objects.DagSerialization
     stored = serializer.from_dict(serializer.to_dict(dag))
     monkeypatch.setattr("airflow_handoff._store.dags.read_task", stored.get_task)
-    assert read_task_options("plain") == (300, [], ["group", "mapped"], None, True)
+    monkeypatch.setattr("airflow_handoff._store.dags.read_source_version", lambda ti_id: None)
+    assert read_task_options("plain") == (300, [], ["group", "mapped"], None, True, {})
     assert read_task_options("mapped") == (
         300,
         ["run_as_user", "pre_execute", "mapped arguments"],
         [],
         "ada",
         False,
+        {},
     )
-    assert read_task_options("group.plain") == (300, [], [], None, True)
+    assert read_task_options("group.plain") == (300, [], [], None, True, {})
 
 
 def test_doctor_lists_default_impersonation_for_each_stub(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -49,6 +49,10 @@ class FakeApi:
     mapped_dependents: list[str] = field(default_factory=list)
     run_as_user: str | None = None
     do_xcom_push: bool = True
+    #: The source of the defaults in the stub's signature that Airflow has not stored.
+    defaults: dict[str, str | None] = field(default_factory=dict)
+    #: Whether the reply that starts the task has its options, as it does with the start check.
+    adds_options: bool = False
     #: The values of all state stores, by key.
     state: dict[str, Any] = field(default_factory=dict)
     refuse: dict[str, tuple[int, Any]] = field(default_factory=dict)
@@ -77,7 +81,10 @@ class FakeApi:
             if path.endswith(ending):
                 return httpx.Response(status, json={"detail": detail})
         if path.endswith("/run"):
-            return httpx.Response(200, json=self._context())
+            context = self._context()
+            if self.adds_options and "handoff-task-details" in request.headers:
+                context["variables"] = [{"key": "handoff_task_details", "value": json.dumps(self._options())}]
+            return httpx.Response(200, json=context)
         if (
             path.endswith("/state")
             and body
@@ -88,16 +95,19 @@ class FakeApi:
         if path.startswith("/store/"):
             return self._access_state(request, body)
         if path.endswith("/handoff_task_details") and self.limit:
-            timeout, *ignored = self.limit
-            details = {
-                "timeout_seconds": timeout,
-                "ignored": ignored,
-                "mapped_dependents": self.mapped_dependents,
-                "run_as_user": self.run_as_user,
-                "do_xcom_push": self.do_xcom_push,
-            }
-            return httpx.Response(200, json={"key": "handoff_task_details", "value": details})
+            return httpx.Response(200, json={"key": "handoff_task_details", "value": self._options()})
         return self._resource(request, path, body)
+
+    def _options(self) -> dict[str, Any]:
+        timeout, *ignored = self.limit
+        return {
+            "timeout_seconds": timeout,
+            "ignored": ignored,
+            "mapped_dependents": self.mapped_dependents,
+            "run_as_user": self.run_as_user,
+            "do_xcom_push": self.do_xcom_push,
+            "defaults": self.defaults,
+        }
 
     def _access_state(self, request: httpx.Request, body: Any) -> httpx.Response:
         key = request.url.params.get("key", "")

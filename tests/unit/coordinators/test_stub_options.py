@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import getpass
+import json
 import sys
 
 import pytest
@@ -76,6 +77,54 @@ def test_options_that_cannot_be_fetched_fail_the_attempt(stage):
     assert "Cannot read the options" in run_stub(stage)
 
 
+def test_options_that_come_with_the_start_take_no_call(stage):
+    """The program does not see them."""
+    stage.api.adds_options, stage.api.do_xcom_push = True, False
+    result = stage.script('set_xcom(1); set_xcom(len(context["variables"]), "count"); succeed()')
+    assert result.api.xcoms == {"count": 0}
+    assert stage.api.bodies("/handoff_task_details") == []
+
+
+@pytest.mark.parametrize(("default", "fails"), [("sandbox", True), (WORKER, False), ("", False)])
+def test_a_native_task_never_runs_as_another_user_than_the_named_one(stage, monkeypatch, default, fails):
+    """Its code would have the worker's rights."""
+    monkeypatch.setenv("AIRFLOW__CORE__DEFAULT_IMPERSONATION", default)
+    classpath = "airflow.dag_processing.bundles.local.LocalDagBundle"
+    bundle = {"name": "b", "classpath": classpath, "kwargs": {"path": str(stage.folder)}}
+    monkeypatch.setenv("AIRFLOW__DAG_PROCESSOR__DAG_BUNDLE_CONFIG_LIST", json.dumps([bundle]))
+    stage.dag_file = "sales"
+    assert ("default_impersonation" in run_stub(stage)) == fails
+
+
+@passes_arguments
+def test_a_call_without_arguments_passes_the_defaults_of_the_signature(stage):
+    """Airflow stores none for ``purge()``."""
+    stage.api.defaults = {"dry_run": "True", "regions": "('eu', None)"}
+    result = stage.script(
+        'set_xcom({one["name"]: one["value"] for one in context["arg_bindings"]}); succeed()',
+        schema=config.SCHEMA_WITH_ARGUMENTS,
+    )
+    assert result.api.xcoms == {"return_value": {"dry_run": True, "regions": ["eu", None]}}
+
+
+@passes_arguments
+@pytest.mark.parametrize("expression", ["DRY_RUN", "{1, 2}", "1e999", None])
+def test_a_default_that_cannot_be_read_fails_the_stub(stage, expression):
+    """The Dag file is not run."""
+    stage.api.defaults = {"dry_run": expression}
+    assert "Pass dry_run in the call" in run_stub(stage, config.SCHEMA_WITH_ARGUMENTS)
+
+
+@pytest.mark.parametrize(
+    ("expression", "takes_arguments", "fails"),
+    [("True", None, True), ("None", None, False), ("True", False, False)],
+)
+def test_a_default_that_the_schema_cannot_pass_fails_the_stub(stage, expression, takes_arguments, fails):
+    """``None`` is no value."""
+    stage.api.defaults = {"dry_run": expression}
+    assert ("(dry_run)" in run_stub(stage, takes_arguments=takes_arguments)) == fails
+
+
 def test_a_server_without_the_plugin_runs_the_stub(stage):
     """It has no options to report."""
     stage.api.limit = None
@@ -97,7 +146,8 @@ def test_arguments_that_airflow_does_not_pass_fail_the_stub(stage, lost, takes_a
     ("binding", "fails"),
     [
         ({"kind": "literal", "value": True}, True),
-        ({"kind": "literal", "value": True, "from_default": True}, False),
+        ({"kind": "literal", "value": True, "from_default": True}, True),
+        ({"kind": "literal", "value": None, "from_default": True}, False),
         ({"kind": "xcom", "task_id": "upstream"}, False),
     ],
 )

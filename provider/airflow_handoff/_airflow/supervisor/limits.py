@@ -2,19 +2,20 @@
 Look up the options of a stub task, and those that have no effect on it.
 
 Airflow sends only a task's identity to the worker, because Python tasks read their options from the Dag file.
-The API server has them in the serialized Dag, so the worker requests a virtual XCom that Handoff's middleware
-serves.
+The API server has them in the serialized Dag. Handoff's middleware adds them to the reply that starts the
+task, and also serves them as a virtual XCom.
 """
 
 from __future__ import annotations
 
+import json
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from airflow_handoff._airflow.supervisor.config import get_default_impersonation
 from airflow_handoff._airflow.supervisor.native import is_native_dag_file
-from airflow_handoff._schema.keys import Call
+from airflow_handoff._schema.keys import OPTIONS_HEADER, Call
 from airflow_handoff.exceptions import HandoffError
 
 #: The entry in the ignored options for the arguments of ``expand()`` and ``partial()``.
@@ -59,6 +60,27 @@ class TaskOptions(NamedTuple):
     mapped_dependents: Sequence[str] = ()
     run_as_user: str | None = None
     do_xcom_push: bool = True
+    #: The source of each default in its signature that Airflow does not pass, or ``None`` if it is unclear.
+    defaults: Mapping[str, str | None] = {}
+
+
+def request_options_with_start(client: Any) -> None:
+    """Ask the API server to add the task's options to the reply that starts it."""
+    client.headers[OPTIONS_HEADER] = "true"
+
+
+def take_task_options(details: Mapping[str, Any]) -> TaskOptions | None:
+    """Remove the options from the startup details and return them, if the API server has added them."""
+    variables = (details.get("ti_context") or {}).get("variables") or []
+    for variable in variables:
+        if variable["key"] == Call.TASK_DETAILS:
+            variables.remove(variable)
+            return _parse_options(json.loads(variable["value"]))
+    return None
+
+
+def _parse_options(details: Mapping[str, Any]) -> TaskOptions:
+    return TaskOptions(**{name: details[name] for name in TaskOptions._fields})
 
 
 def fetch_task_options(client: Any, ti: Any) -> TaskOptions:
@@ -72,7 +94,7 @@ def fetch_task_options(client: Any, ti: Any) -> TaskOptions:
     details = client.xcoms.get(ti.dag_id, ti.run_id, ti.task_id, Call.TASK_DETAILS).value
     if not isinstance(details, dict):
         raise LimitUnknown("Handoff is not installed on the API server")
-    return TaskOptions(**{name: details[name] for name in TaskOptions._fields})
+    return _parse_options(details)
 
 
 def read_task_options(ti_id: str) -> TaskOptions:
@@ -81,6 +103,7 @@ def read_task_options(ti_id: str) -> TaskOptions:
 
     :param ti_id: The task instance ID.
     """
+    from airflow_handoff._airflow.supervisor.stub_defaults import read_unpassed_defaults
     from airflow_handoff._store import dags
 
     task = dags.read_task(ti_id)
@@ -90,9 +113,13 @@ def read_task_options(ti_id: str) -> TaskOptions:
     dependents = []
     if not task.is_mapped:  # Airflow expands over the instances of a mapped task, whatever they return.
         dependents = sorted(node.node_id for node in task.iter_mapped_dependants())
-    ignored = list_ignored_options(task)
     return TaskOptions(
-        timeout_seconds, ignored, dependents, task.run_as_user, _get_option(task, "do_xcom_push", True)
+        timeout_seconds=timeout_seconds,
+        ignored=list_ignored_options(task),
+        mapped_dependents=dependents,
+        run_as_user=task.run_as_user,
+        do_xcom_push=_get_option(task, "do_xcom_push", True),
+        defaults=read_unpassed_defaults(task, ti_id),
     )
 
 

@@ -16,12 +16,14 @@ from typing import Any
 
 from airflow_handoff._airflow.supervisor.config import (
     HAS_COORDINATORS,
+    SCHEMA_WITH_ARGUMENTS,
     BaseCoordinator,
     NoCoordinators,
     get_custom_xcom_backend,
     get_state_store_backend,
     is_state_cleared_on_success,
     needs_translation,
+    read_newest_schema_version,
 )
 from airflow_handoff._airflow.supervisor.lengths import ResultLengths
 from airflow_handoff._airflow.supervisor.lookups import Lookups, get_secrets_team
@@ -103,6 +105,8 @@ class TaskSupervisor(ActivitySubprocess):
         use_xcom_backend: bool = True,
         keep_alive: Callable[[], bool] | None = None,
     ) -> None:
+        newest_schema = read_newest_schema_version()
+        shared_schema = min(schema_version or newest_schema, newest_schema)
         if not needs_translation(schema_version):
             schema_version = None
         super().__init__(
@@ -128,6 +132,8 @@ class TaskSupervisor(ActivitySubprocess):
         self._literal_arguments: list[str] = []
         #: The values in the stub's call that the program's schema cannot pass. A task's result is not one.
         self.lost_arguments: list[str] = []
+        #: Whether both Airflow's schema and the program's have arguments.
+        self.passes_arguments = shared_schema >= SCHEMA_WITH_ARGUMENTS
         #: Whether the task's return value is stored.
         self.stores_result = True
         self.log_message = build_log_writer(self._get_target_loggers())
@@ -198,7 +204,7 @@ class TaskSupervisor(ActivitySubprocess):
         self._literal_arguments = [
             str(binding.name)
             for binding in bindings
-            if binding.kind == "literal" and not binding.from_default
+            if binding.kind == "literal" and not (binding.from_default and binding.value is None)
         ]
         self._lookups.argument_tasks = {getattr(binding, "task_id", "") for binding in bindings}
         self._lookups.team_name = get_secrets_team(ti_context.dag_run)

@@ -12,7 +12,7 @@ import re
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow.routes import START_CHECK_PROBE
-from airflow_handoff._schema.keys import CALLS, XCom
+from airflow_handoff._schema.keys import CALLS, OPTIONS_HEADER, XCom
 from airflow_handoff.server.scope import AIRFLOW_CLIENT_KEY, HIDDEN_QUERY_KEY, VALIDATED_KEY, is_link_route
 
 if TYPE_CHECKING:
@@ -49,6 +49,7 @@ class HandoffMiddleware:
     * Requests that mark, clear or delete task instances are guarded; see :mod:`.marks`.
     * So are changes to XComs and to the task state store; see :mod:`.records`.
     * ``PATCH /execution/task-instances/{ti_id}/run`` checks approvals; see :mod:`.start_check`.
+      For a stub, the reply also gets its options; see :mod:`.stub_options`.
     * ``GET /execution/handoff-start-check`` tells the doctor that this check is active.
     * ``POST /execution/hitlDetails/{ti_id}`` updates the stored question.
     * ``GET /execution/xcoms/...`` serves virtual XComs; see :mod:`.worker_calls`.
@@ -180,9 +181,7 @@ class HandoffMiddleware:
         if method == "POST" and _UPSERT_PATH.match(path) and (refresh := _try_import("middleware.refresh")):
             await self._transform_response(refresh.refresh_request, {201}, scope, receive, send)
         elif method == "PATCH" and _TASK_START_PATH.match(path) and self._is_setting_enabled("start_check"):
-            from airflow_handoff.server.middleware.start_check import check_start
-
-            await self._transform_response(check_start, {200}, scope, receive, send)
+            await self._transform_response(_choose_start_transform(scope), {200}, scope, receive, send)
         elif (
             method == "GET"
             and path == f"/execution/{START_CHECK_PROBE}"
@@ -249,6 +248,14 @@ class HandoffMiddleware:
 
             self._switches[name] = get_boolean(name)
         return self._switches[name]
+
+
+def _choose_start_transform(scope: Scope) -> ResponseTransform:
+    from airflow_handoff.server.middleware.start_check import check_start
+
+    wants_options = any(name == OPTIONS_HEADER.encode() for name, _ in scope["headers"])
+    stub_options = _try_import("middleware.stub_options") if wants_options else None
+    return stub_options.check_start_and_add_options if stub_options else check_start
 
 
 @functools.cache
