@@ -1,4 +1,4 @@
-"""The two roles of ``docs/operations/fab-roles.md`` can do their job, and only what that page says."""
+"""The roles of ``docs/operations/fab-roles.md`` can do their job, and only what that page says."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from airflow_handoff.notifications.smtp import RequestMail
 def _users(airflow):
     add_user(airflow, "approver", "Approver")
     add_user(airflow, "auditor", "Auditor")
+    add_user(airflow, "requester", "Requester")
 
 
 def permitted(run, user):
@@ -70,6 +71,17 @@ def test_approver_can_be_limited_to_one_dag(airflow):
     run.delegate("limited", "approver")
 
 
+def test_requester_follows_their_run_but_cannot_withdraw_it(airflow):
+    run = Run(airflow, APPROVAL)
+    run.ok("admin", "DELETE", run.path)
+    run.trigger("requester")
+    run.advance()
+    inbox = airflow.call("requester", "GET", f"/handoff/inbox?view=asked&dag={run.dag_id}").text
+    assert "Pay?" in inbox
+    page = airflow.call("requester", "GET", f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=ask").text
+    assert ("Pay?" in page, "Withdraw" in page) == (True, False)
+
+
 def test_auditor_exports_everything(airflow):
     run = Run(airflow, QUORUM)
     run.approve()
@@ -104,4 +116,6 @@ def test_roles_allow_nothing_else(airflow):
     run = Run(airflow, APPROVAL, assigned_users=None, signed_links=False)
     run.advance()
     assert permitted(run, "auditor") == {"audit log"}
+    assert permitted(run, "requester") == {"trigger", "pause", "parse"}
+    run.ok("admin", "PATCH", f"/api/v2/dags/{run.dag_id}", is_paused=False)
     assert permitted(run, "approver") == {"answer", "pause", "parse"}
