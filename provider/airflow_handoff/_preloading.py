@@ -13,6 +13,7 @@ import sys
 #: These, with their own imports, run an approval with assignees, a form, a result, a timer or a rejection.
 _MODULES = (
     "_lint.checks",
+    "_request.file_fields",
     "_request.identities",
     "_request.resolution",
     "_request.skipping",

@@ -19,6 +19,10 @@ class InvalidQuestion(HandoffError, ValueError):
     """Raised if the arguments of a request are invalid, at parse time if possible."""
 
 
+class FileUnreadable(HandoffError, ValueError):
+    """Raised if the content of an uploaded file cannot be read. In a validator, this refuses the answer."""
+
+
 class UnknownStateVersion(HandoffError, ValueError):
     """Raised if a pending request was stored by a newer version of Handoff.
 

@@ -16,6 +16,7 @@ from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow import dagfiles
+from airflow_handoff._store.objects import TEST_STORE_VARIABLE
 from airflow_handoff.compat.settings import get_text
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.exceptions import HandoffError
@@ -70,8 +71,8 @@ def use_private_database(folder: Path) -> None:
 
 def use_private_file_store() -> None:
     """Replace ``[handoff] files_path`` with a temporary folder. If it is empty, the lower limits stay."""
-    if get_text("files_path"):
-        os.environ["AIRFLOW__HANDOFF__FILES_PATH"] = f"file://{_create_file_folder().name}"
+    variable = "AIRFLOW__HANDOFF__FILES_PATH" if get_text("files_path") else TEST_STORE_VARIABLE
+    os.environ[variable] = f"file://{_create_file_folder().name}"
 
 
 @functools.cache

@@ -11,6 +11,7 @@ from airflow.configuration import conf
 
 from airflow_handoff._airflow import plugin_calls
 from airflow_handoff.hitl.files import File
+from airflow_handoff.hitl.uploads import Upload
 
 if TYPE_CHECKING:
     from airflow_handoff.compat.structure import RuntimeTaskInstanceProtocol
@@ -30,7 +31,8 @@ def find_read_back_problem(ti: RuntimeTaskInstanceProtocol, file: File) -> str |
 def find_unreadable_file(ti: RuntimeTaskInstanceProtocol, files: Iterable[File]) -> str:
     """Describe the first of a request's files that approvers cannot open, or return an empty string."""
     for file in dict.fromkeys(files):
-        if problem := _poll(partial(plugin_calls.check_file, ti, file.sha256, file.size)):
+        check = plugin_calls.read_back_object if isinstance(file, Upload) else plugin_calls.check_file
+        if problem := _poll(partial(check, ti, file.sha256, file.size)):
             return (
                 f"{file.name!r} cannot be read. The API server reports: {problem} Check the store before you "
                 "clear the task."

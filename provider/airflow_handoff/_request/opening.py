@@ -86,6 +86,14 @@ def create_state(request_args: RequestArguments, context: Context, *, is_new_req
     return state.replace_question(question)  # This also computes the digest.
 
 
+def check_files(context: Context, state: RequestState, resumed_state: RequestState | None) -> None:
+    """Raise :class:`InvalidQuestion` if users could not upload or see the files of a request."""
+    if state.question.form or state.result:
+        from airflow_handoff._request import file_fields
+
+        file_fields.check_request(context["ti"], state, resumed_state)
+
+
 def record_masked_values(state: RequestState, question: Question) -> RequestState:
     """Return the state with the masks of a new question's form. Later processes may not know its secrets."""
     if not question.form:

@@ -316,6 +316,11 @@ class RequestRunner:
             return [error]
         if error := exclusions.find_undecided_task_error(self.arguments, self.context["ti"]):
             return [error]
+        if state.question.form:
+            from airflow_handoff._request import file_fields
+
+            if errors := file_fields.find_answer_errors(self.context["ti"], answer.params_input):
+                return errors
         return self.task._find_answer_errors(self, state, answer)
 
     def open_unless_answered(self, state: RequestState) -> Any:
@@ -343,6 +348,7 @@ class RequestRunner:
         state = self.mask_texts(state)
         if state.result is not None and state.result.is_outdated:
             state = self.task._apply_corrections(self, state, get_default_values(state.question.form))
+        opening.check_files(self.context, state, self.resumed_state)
         if state.question.assigned_users and state.allows_delegation:
             from airflow_handoff.hitl import delegation
 

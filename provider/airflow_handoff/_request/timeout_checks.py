@@ -7,6 +7,7 @@ from airflow_handoff._request import recovery, restarts
 from airflow_handoff._request.file_checks import find_unreadable_file
 from airflow_handoff.hitl import timeouts
 from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.uploads import list_request_uploads
 
 _ANSWER_AFTER_CLEAR = "before the task was cleared. Clear the task again, and answer the request."
 _REASONS = {
@@ -32,7 +33,8 @@ def explain_obstacle(
     if not action.continues:
         return ""
     objection = recovery.explain_overruled_users(runner, state, unprocessed)
-    file_problem = "" if objection else find_unreadable_file(runner.context["ti"], state.files)
+    files = [*state.files, *list_request_uploads(state)]
+    file_problem = "" if objection else find_unreadable_file(runner.context["ti"], files)
     is_standard = runner.call is None and not timeouts.uses_handoff_features(state)
     obstacle = timeouts.find_timeout_obstacle(
         state,

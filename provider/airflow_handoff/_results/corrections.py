@@ -19,6 +19,7 @@ from airflow_handoff.hitl.fields import FieldType
 from airflow_handoff.hitl.fields.base import dump_sorted_json
 from airflow_handoff.hitl.presentation.text import humanize_name
 from airflow_handoff.hitl.question import to_field_name
+from airflow_handoff.hitl.uploads import is_upload
 
 _NANOSECONDS = re.compile(r"(\d{4}-\d\d-\d\d.)?\d\d:\d\d:\d\d\.\d{6,20}[1-9]")
 
@@ -37,7 +38,7 @@ def build_correction_params(value: Any, edit: Any, hint: Any = None) -> dict[str
         names = [keys.resolve_key(value, edit)]
     elif edit is not True:
         names = [keys.resolve_key(value, name) for name in edit]
-    if isinstance(value, BaseModel):
+    if isinstance(value, BaseModel) and not is_upload(value):
         params = models.build_correction_params(value)
         available = list(params)
     else:

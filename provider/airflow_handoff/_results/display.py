@@ -23,6 +23,7 @@ from airflow_handoff.hitl.presentation.result import ENGLISH, render_result
 from airflow_handoff.hitl.question import to_field_name
 from airflow_handoff.hitl.shown_masks import ShownMasks
 from airflow_handoff.hitl.state import AttachedFields, ShownResult, ShownTable
+from airflow_handoff.hitl.uploads import is_upload
 
 #: The name of the single field that edits a result as a whole.
 VALUE_FIELD = "value"
@@ -101,6 +102,8 @@ def recover_masks(result: Any, fields: Collection[str], shown_result: ShownResul
 
 def has_form_field_per_key(value: object, names: Collection[str] | None) -> bool:
     """Return whether each key is a field. A dataclass is one field, unless ``edit`` names its attributes."""
+    if is_upload(value):
+        return False
     if isinstance(value, BaseModel):
         return True
     fields = keys.get_field_values(value) if keys.has_named_fields(value) else {}

@@ -26,7 +26,9 @@ from airflow_handoff._results.modelform import to_form_value
 from airflow_handoff._results.values import is_numpy_scalar, to_builtin_class
 from airflow_handoff.hitl.fields.alignment import align_items
 from airflow_handoff.hitl.fields.base import Path, dump_sorted_json
+from airflow_handoff.hitl.fields.files import FILE_SCHEMA
 from airflow_handoff.hitl.fields.registry import find_column_type
+from airflow_handoff.hitl.uploads import is_upload
 
 _COLLECTIONS = (list, tuple, set, frozenset)
 
@@ -116,6 +118,8 @@ class Shape:
     def _build_non_null_schema(self, definitions: dict[str, Any], parents: tuple[Any, ...]) -> dict[str, Any]:
         if self.leaf_type is not None:
             return self._build_leaf_schema(definitions)
+        if self.non_null_values and all(map(is_upload, self.non_null_values)):
+            return dict(FILE_SCHEMA)
         if members := self.members:
             required = [
                 name for name, shape in members.items() if len(shape.values) == len(self.non_null_values)

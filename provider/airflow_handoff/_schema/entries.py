@@ -83,11 +83,15 @@ class Voter(_Model):
 
 
 class StoredFile(_Model):
-    """The description of a file whose content is in other entries, in an XCom or in object storage."""
+    """The description of a file whose content is in other entries, in an XCom or in object storage.
+
+    :param uploaded_to: The run of a file that a user has uploaded.
+    """
 
     name: str
     size: int
     sha256: str
+    uploaded_to: str | None = None
 
 
 class StoredObject(_Model):
@@ -501,6 +505,15 @@ class FilePart(Details):
     part: int = 0
     data: str
     stored_object: StoredObject | None = None
+
+
+class Uploaded(Details):
+    """A user has uploaded a file. Only an answer that names it makes it a file of the request."""
+
+    event = Event.UPLOAD
+
+    respondent: User
+    file: StoredFile
 
 
 class Ticket(Details):

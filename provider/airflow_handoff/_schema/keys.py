@@ -46,6 +46,8 @@ class Event:
     EDIT_DENIED = "handoff_edit_denied"
     #: A part of a table or an attachment.
     FILE = "handoff_file"
+    #: A user has uploaded a file, which their answer may then name.
+    UPLOAD = "handoff_upload"
     #: Takes, renews or releases the place of a delayed answer.
     TICKET = "handoff_ticket"
 

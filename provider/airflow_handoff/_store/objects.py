@@ -1,4 +1,4 @@
-"""Read and write attachments in ``[handoff] files_path``. Never call this on an event loop.
+"""Read and write attachments and uploads in ``[handoff] files_path``. Never call this on an event loop.
 
 This uses Airflow's file systems directly. ``ObjectStoragePath`` keeps the first credentials of a connection
 until the process ends, and reports each access as lineage.
@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import errno
 import hashlib
+import os
 import re
 import threading
 import time
@@ -22,6 +23,8 @@ from urllib.parse import quote
 from airflow_handoff.compat import settings
 from airflow_handoff.exceptions import HandoffError
 
+#: The store for the uploads of a test that has no ``files_path``. Its attachments stay in the database.
+TEST_STORE_VARIABLE = "_HANDOFF_TEST_STORE"
 _URL = re.compile(r"(?P<scheme>[a-z][a-z0-9+]*)://(?:(?P<conn_id>[^/]*)@)?(?P<root>.+)")
 _SHA256 = re.compile(r"[0-9a-f]{64}")
 _LOCAL_SCHEMES = ("file", "local")
@@ -64,7 +67,7 @@ class Location:
 
         :raises StoreUnavailable: If it is empty or invalid. The message omits it, in case it has a password.
         """
-        text = settings.get_text("files_path")
+        text = settings.get_text("files_path") or os.environ.get(TEST_STORE_VARIABLE)
         if not text:
             raise StoreUnavailable("[handoff] files_path is not set.")
         match = _URL.fullmatch(text)

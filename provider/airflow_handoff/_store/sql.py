@@ -52,6 +52,7 @@ _JSON_KEYS = (
     "name",
     "size",
     "sha256",
+    "uploaded_to",
     "label",
     "before",
     "rows",

@@ -17,6 +17,7 @@ from airflow_handoff.client.client import HandoffClient
 from airflow_handoff.client.errors import RequestNotFound, ServerUnreachable
 from airflow_handoff.client.reference import RequestRef
 from airflow_handoff.hitl.files import unpack_content
+from airflow_handoff.hitl.uploads import Upload, find_uploads
 
 _INDEX_COLUMNS = ("name", "request", "path", "sha256")
 
@@ -128,10 +129,10 @@ class FileCollector:
         return None
 
 
-def _list_files(details: entries.AboutRequest) -> list[entries.StoredFile]:
-    files: list[entries.StoredFile | None] = []
+def _list_files(details: entries.AboutRequest) -> list[entries.StoredFile | Upload]:
+    files: list[entries.StoredFile | Upload | None] = []
     if isinstance(details, entries.Answer):
-        files.append(details.changes_file)
+        files += [details.changes_file, *find_uploads(details.params_input)]
     if snapshot := details.question:
         files += [*snapshot.attachments, snapshot.file]
         if table := snapshot.table:

@@ -61,7 +61,7 @@ class Call:
     params: Mapping[str, Any] = field(default_factory=dict)
     json: Any = None
     headers: Mapping[str, str] = field(default_factory=dict)
-    #: A raw body that replaces *json*, for signed requests.
+    #: A raw body that replaces *json*, for signed requests and files.
     content: bytes | None = None
 
 
@@ -332,7 +332,7 @@ def fetch_request(
     if try_number is not None:
         params["try"] = try_number
     try:
-        detail = yield from send_call(Call("GET", _build_request_path(ref), params))
+        detail = yield from send_call(Call("GET", build_request_path(ref), params))
     except RequestNotFound as error:
         if _is_not_asked(error):
             raise
@@ -351,7 +351,8 @@ def _is_not_asked(error: RequestNotFound) -> bool:
     return isinstance(error.body, Mapping) and "task_state" in error.body
 
 
-def _build_request_path(ref: RequestRef) -> str:
+def build_request_path(ref: RequestRef) -> str:
+    """Return the path of a request in Handoff's API."""
     dag, run, task = (quote(part, safe="") for part in (ref.dag_id, ref.run_id, ref.task_id))
     return f"/handoff/v1/dags/{dag}/runs/{run}/requests/{task}"
 
@@ -361,13 +362,13 @@ def list_files(ref: RequestRef, try_number: int | None = None) -> Operation[list
     params = dict(ref.instance)
     if try_number is not None:
         params["try"] = try_number
-    body = yield from send_call(Call("GET", f"{_build_request_path(ref)}/files", params))
+    body = yield from send_call(Call("GET", f"{build_request_path(ref)}/files", params))
     return list(require_field(body, "files", list))
 
 
 def download_file(ref: RequestRef, sha256: str) -> Operation[bytes]:
     """Download a file of a request."""
-    path = f"{_build_request_path(ref)}/files/{quote(sha256, safe='')}"
+    path = f"{build_request_path(ref)}/files/{quote(sha256, safe='')}"
     body = yield from send_call(Call("GET", path, ref.instance))
     return bytes(require_field(body, "content", bytes))
 
@@ -524,28 +525,28 @@ def decide_by_ref(
     )
 
 
-def fetch_form(
+def find_request_by_key(
     run_id: str,
     approval_key: str,
     *,
     dag_id: str | None = None,
     map_index: int | None = None,
     iteration: int | None = None,
-) -> Operation[Mapping[str, Any]]:
-    """Return the form of a request, or an empty mapping if the request is not found."""
+) -> Operation[Request | None]:
+    """Return a pending request, or ``None`` if it is not found."""
     try:
         requests = yield from list_requests(
             {"response_received": "false"}, dag_id=dag_id or "~", run_id=run_id
         )
     except RequestNotFound:
-        return {}
+        return None
     for request in reversed(requests):  # the latest iteration of a loop comes last
         ref = request.ref
         key = (request.handoff or {}).get("approval_key")
         is_selected_instance = map_index in (None, ref.map_index) and iteration in (None, ref.iteration)
         if approval_key in (ref.task_id, key) and is_selected_instance:
-            return request.form
-    return {}
+            return request
+    return None
 
 
 def decide_by_key(

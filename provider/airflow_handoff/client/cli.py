@@ -26,7 +26,7 @@ from airflow_handoff.client.profile import resolve_connection
 from airflow_handoff.client.reference import RequestRef
 from airflow_handoff.client.request import Request
 from airflow_handoff.client.watch import RequestTracker
-from airflow_handoff.hitl.fields import command_line
+from airflow_handoff.hitl.fields import command_line, resolve_schema_type
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -316,7 +316,8 @@ def add_form_options(command: F) -> F:
         metavar="KEY=VALUE",
         multiple=True,
         help="Set a form field. Can be repeated. The value is parsed according to the field's type. Use JSON "
-        "for lists and objects. A field with no type or default is parsed as JSON if possible.",
+        "for lists and objects, and @PATH for a file. A field with no type or default is parsed as JSON if "
+        "possible.",
     )(command)
 
 
@@ -325,6 +326,7 @@ def add_form_options(command: F) -> F:
         """\
   handoff answer expense_approval/manual__1/manager_approval Approve
   handoff answer forms/manual__1/entry OK --set amount=120 --set 'note=see receipt'
+  handoff answer contract/manual__1/sign OK --set signed=@contract.pdf
   handoff answer batch/manual__1/review/3 Reject --comment "wrong account"
   handoff answer batch/manual__1/review/3 Approve --try 1
   handoff answer letter/manual__1/revise.approve/iteration=2 Approve
@@ -361,8 +363,7 @@ def answer(
     raw_values = _split_assignments(assignments)
     with create_client(connection) as client:
         options = options or (_fetch_only_option(client, ref),)
-        form = _fetch_form(client, ref) if raw_values else {}
-        values = _parse_form_values(raw_values, form)
+        values = _parse_form_values(client, raw_values, _fetch_request(client, ref) if raw_values else None)
         result = client.answer(
             ref, list(options), values, comment, final=final, try_number=try_number, digest=digest
         )
@@ -395,11 +396,19 @@ def _split_assignments(assignments: Iterable[str]) -> dict[str, str]:
     return raw_values
 
 
-def _parse_form_values(raw_values: Mapping[str, str], form: Mapping[str, Any]) -> dict[str, Any]:
-    """Parse ``--set`` values by field type. The server reports unknown fields."""
+def _parse_form_values(
+    client: HandoffClient, raw_values: Mapping[str, str], request: Request | None
+) -> dict[str, Any]:
+    """Parse ``--set`` values by field type, and upload their files. The server reports unknown fields."""
+    form = request.form if request else {}
     values = {}
     for name, text in raw_values.items():
         field = form.get(name) or {}
+        if request and resolve_schema_type(field.get("schema")).control == "file" and text != "null":
+            if not text.startswith("@"):
+                raise InvalidUse(f"{name} takes a file. Use --set {name}=@PATH.")
+            values[name] = client.upload(request.ref, name, text.removeprefix("@"))
+            continue
         try:
             values[name] = command_line.parse_value(text, field.get("schema"), field.get("value"))
         except ValueError as error:
@@ -407,11 +416,11 @@ def _parse_form_values(raw_values: Mapping[str, str], form: Mapping[str, Any]) -
     return values
 
 
-def _fetch_form(client: HandoffClient, ref: RequestRef) -> Mapping[str, Any]:
+def _fetch_request(client: HandoffClient, ref: RequestRef) -> Request | None:
     try:
-        return client.show(ref).form
+        return client.show(ref)
     except RequestNotFound:
-        return {}  # Submitting the answer produces a more specific error.
+        return None  # Submitting the answer produces a more specific error.
 
 
 def _add_row_options(command: click.Command) -> click.Command:
@@ -494,8 +503,8 @@ def _build_decision_command(name: str, approved: bool, verb: str, example: str) 
                 if (dag_id, map_index, iteration) != (None, None, None):
                     raise InvalidUse("--dag-id, --map-index and --iteration can only be used with RUN KEY.")
                 ref = RequestRef.parse(run_id)
-                form = _fetch_form(client, ref) if raw_values else {}
-                values = _parse_form_values(raw_values, form)
+                request = _fetch_request(client, ref) if raw_values else None
+                values = _parse_form_values(client, raw_values, request)
                 if any(row_options.values()):
                     result = client.run(
                         corrections.approve_with_corrections(
@@ -511,10 +520,10 @@ def _build_decision_command(name: str, approved: bool, verb: str, example: str) 
                     "map_index": map_index,
                     "iteration": iteration,
                 }
-                form = {}
+                request = None
                 if raw_values:
-                    form = client.run(calls.fetch_form(run_id, approval_key, **task_selector))
-                answer_options |= {"data": _parse_form_values(raw_values, form), **task_selector}
+                    request = client.run(calls.find_request_by_key(run_id, approval_key, **task_selector))
+                answer_options |= {"data": _parse_form_values(client, raw_values, request), **task_selector}
                 result = client.run(calls.decide_by_key(run_id, approval_key, approved, **answer_options))
                 target = f"{approval_key} in run {run_id}"
         outcome = "Approved" if approved else "Rejected"

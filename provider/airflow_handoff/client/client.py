@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import time
 from collections.abc import Callable, Iterator, Mapping
 from types import TracebackType
@@ -11,7 +12,7 @@ from typing import Any, TypeVar
 
 import httpx
 
-from airflow_handoff.client import calls, corrections, posting
+from airflow_handoff.client import calls, corrections, posting, uploads
 from airflow_handoff.client.calls import Call, Operation, Pause, Reply
 from airflow_handoff.client.errors import InvalidUse, ServerUnreachable
 from airflow_handoff.client.reference import RequestRef
@@ -173,6 +174,15 @@ class HandoffClient:
         )
         return self.run(operation)
 
+    def upload(self, ref: RequestRef | str, field: str, path: str | os.PathLike[str]) -> dict[str, Any]:
+        """Upload a file, and return the value to put into that field of an answer. Requires the plugin.
+
+        :param ref: The request, as for :meth:`show`.
+        :param field: The form field. That of a nested model has a name such as ``contract.signed``.
+        :raises AnswerRejected: If the field does not take this file.
+        """
+        return self.run(uploads.upload_file(_coerce_ref(ref), field, path))
+
     def approve(self, run_id: str, approval_key: str, **more: Any) -> dict[str, Any]:
         """Approve a request by its approval key. Requires the plugin.
 
@@ -304,6 +314,10 @@ class AsyncHandoffClient:
             digest=digest,
         )
         return await self.run(operation)
+
+    async def upload(self, ref: RequestRef | str, field: str, path: str | os.PathLike[str]) -> dict[str, Any]:
+        """Upload a file for an answer; see :meth:`HandoffClient.upload`."""
+        return await self.run(uploads.upload_file(_coerce_ref(ref), field, path))
 
     async def approve(self, run_id: str, approval_key: str, **more: Any) -> dict[str, Any]:
         """Approve a request; see :meth:`HandoffClient.approve`."""

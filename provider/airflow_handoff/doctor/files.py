@@ -25,7 +25,7 @@ _PROBE_KEY = objects.ObjectKey("handoff_doctor", "probe", hashlib.sha256(_PROBE)
 _TIMEOUT_SECONDS = 30.0
 _ACCESS_ADVICE = (
     "check the connection and the provider's installation; workers must write there, and API servers must "
-    "read and list"
+    "read and list, and write if a form takes a file"
 )
 
 
@@ -71,7 +71,12 @@ def _probe_store(location: objects.Location) -> DoctorFinding:
     if content is None:
         message = f"an object that was written to {location} is missing"
         return DoctorFinding("files-path", "error", _SUBJECT, message, _ACCESS_ADVICE)
-    return DoctorFinding("files-path", "ok", _SUBJECT, f"{location} can be written and read")
+    return DoctorFinding(
+        "files-path",
+        "ok",
+        _SUBJECT,
+        f"{location} can be written and read here; API servers also write there if a form takes a file",
+    )
 
 
 def check_read_back(ti: Any) -> Iterator[DoctorFinding]:

@@ -47,11 +47,16 @@ class File(BaseModel):
     @property
     def readable_size(self) -> str:
         """The size with a unit, such as ``212 KB``."""
-        if self.size < 1024:
-            return "1 byte" if self.size == 1 else f"{self.size:,} bytes"
-        if self.size < MB:
-            return f"{self.size / 1024:,.0f} KB"
-        return f"{self.size / MB:.1f} MB"
+        return format_size(self.size)
+
+
+def format_size(size: int) -> str:
+    """Add a unit to a number of bytes."""
+    if size < 1024:
+        return "1 byte" if size == 1 else f"{size:,} bytes"
+    if size < MB:
+        return f"{size / 1024:,.0f} KB"
+    return f"{size / MB:.1f} MB"
 
 
 def pack_content(content: bytes) -> str:

@@ -21,6 +21,7 @@ from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.state import InvalidAnswer, RequestState
 from airflow_handoff.hitl.tables import authors
 from airflow_handoff.hitl.tables.correction import Redact
+from airflow_handoff.hitl.uploads import list_request_uploads
 from airflow_handoff.hitl.vote_rounds import find_starting_vote, list_current_votes, list_starting_rejections
 from airflow_handoff.hitl.votes import describe_cast_votes, explain_unneeded_approval
 
@@ -88,6 +89,8 @@ def describe_omission(state: RequestState, *, shows_form: bool) -> str:
         parts = {"rows": state.table, "attachments": state.attachments}
         missing_parts = " or ".join(name for name, part in parts.items() if part)
         return f"This message does not include the {missing_parts}. Open the request to review them."
+    if list_request_uploads(state):
+        return "This message does not include the uploaded files. Open the request to review them."
     if _form_repeats_result(state) and not shows_form:
         return INCOMPLETE_NOTICE
     return ""

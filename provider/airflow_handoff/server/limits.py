@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 import threading
 import time
+from dataclasses import dataclass
 from weakref import WeakKeyDictionary
 
 from starlette.exceptions import HTTPException
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from airflow_handoff._store.cache import LruCache
+from airflow_handoff.hitl.files import MB, OBJECT_LIMITS
 from airflow_handoff.server.errors import ProblemResponse
 
 #: Allows 64 KiB of form input plus a comment, even if the client escapes characters.
@@ -20,7 +22,35 @@ BUCKET_TOKENS = 30
 REFILL_SECONDS = 2.0
 #: Callers with a bucket; the least recent one is dropped first.
 MAX_CALLERS = 4_096
+#: No endpoint can allow more than a form with files.
+MAX_UPLOAD_BODY_BYTES = OBJECT_LIMITS.total_bytes + MAX_BODY_BYTES
 _TOO_LARGE_MESSAGE = f"The request body must not exceed {MAX_BODY_BYTES} bytes."
+TOO_LARGE_UPLOAD_MESSAGE = (
+    f"Nothing was saved, because a file can have {OBJECT_LIMITS.file_bytes // MB} MB at most, and the files "
+    f"of an answer {OBJECT_LIMITS.total_bytes // MB} MB."
+)
+_LIMIT_KEY = "airflow_handoff.body_limit"
+#: Otherwise the server would go on receiving a body only to discard it.
+_CLOSE_HEADERS = {"connection": "close"}
+
+
+@dataclass
+class _BodyLimit:
+    max_bytes: int = MAX_BODY_BYTES
+    message: str = _TOO_LARGE_MESSAGE
+
+
+def set_body_limit(scope: Scope, max_bytes: int, message: str) -> None:
+    """Replace the limit for the body of a request. Only call this for a user who may upload files."""
+    limit: _BodyLimit = scope[_LIMIT_KEY]
+    limit.max_bytes = max_bytes
+    limit.message = message
+
+
+def _may_have_files(scope: Scope) -> bool:
+    """Return whether the endpoint decides how large the body may be."""
+    is_multipart = dict(scope["headers"]).get(b"content-type", b"").startswith(b"multipart/form-data")
+    return bool(is_multipart or scope["path"].endswith(("/uploads", "/link/file")))
 
 
 class RequestLimitsMiddleware:
@@ -38,17 +68,26 @@ class RequestLimitsMiddleware:
             await ProblemResponse(400, "The URL contains a NUL character.")(scope, receive, send)
             return
         length = dict(scope["headers"]).get(b"content-length", b"0")
-        if not length.isdigit() or int(length) > MAX_BODY_BYTES:
-            await ProblemResponse(413, _TOO_LARGE_MESSAGE)(scope, receive, send)
+        ceiling = _BodyLimit()
+        if _may_have_files(scope):
+            ceiling = _BodyLimit(MAX_UPLOAD_BODY_BYTES, TOO_LARGE_UPLOAD_MESSAGE)
+        if not length.isdigit() or int(length) > ceiling.max_bytes:
+            response = ProblemResponse(413, ceiling.message)
+            if length.isdigit() and int(length) > MAX_UPLOAD_BODY_BYTES:
+                response.headers.update(_CLOSE_HEADERS)
+            await response(scope, receive, send)
             return
+        limit = scope[_LIMIT_KEY] = _BodyLimit()
         received_bytes = 0
 
         async def receive_within_limit() -> Message:
             nonlocal received_bytes
+            if int(length) > limit.max_bytes:
+                raise HTTPException(413, limit.message)
             message = await receive()
             received_bytes += len(message.get("body", b""))
-            if received_bytes > MAX_BODY_BYTES:
-                raise HTTPException(413, _TOO_LARGE_MESSAGE)
+            if received_bytes > limit.max_bytes:
+                raise HTTPException(413, limit.message, _CLOSE_HEADERS)
             return message
 
         await self.app(scope, receive_within_limit, send)

@@ -20,6 +20,7 @@ from airflow_handoff.hitl import export
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.question import MAX_COMMENT_CHARS
 from airflow_handoff.hitl.state import RequestKind
+from airflow_handoff.hitl.uploads import Upload
 from airflow_handoff.hitl.votes import VoteProgress
 
 _EXAMPLE_RUN = {"dag_id": "expenses", "run_id": "manual__2026-01-01T00:00:00+00:00"}
@@ -331,7 +332,7 @@ class TableFacts(BaseModel):
 class Files(BaseModel):
     """The files of a request."""
 
-    files: list[File]
+    files: list[Upload | File]
 
 
 class Obstacle(BaseModel):
@@ -421,7 +422,9 @@ class HandoffFacts(BaseModel):
     )
     voted: str | None = Field(None, description="The caller's vote, and the approvals still needed.")
     refused: list[Vote]
-    files: list[File] = Field(description="The attachments, and the files that have the table's rows.")
+    files: list[Upload | File] = Field(
+        description="The attachments, the table's rows and the uploaded files."
+    )
     table: TableFacts | None = None
 
 

@@ -23,6 +23,7 @@ from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.tables.review import CHANGES, EXCLUDED, Patch, TableReview
 from airflow_handoff.hitl.validation import Refused
 from airflow_handoff.hitl.verdict import evaluate_event
+from airflow_handoff.testing import uploads
 from airflow_handoff.testing.native import is_sdk_program, load_native_dags
 from airflow_handoff.testing.notifiers import tolerate_missing_connections
 from airflow_handoff.testing.programs import patch_stub_tasks
@@ -193,7 +194,7 @@ class Human:
         :param task: A task ID or approval key.
         :param options: The options to select, one by one or as a list.
         :param by: The respondent's user ID. Defaults to the first assignee, or ``"somebody"``.
-        :param form: The form values. Omitted fields keep their defaults.
+        :param form: The form values. Omitted fields keep their defaults. A file field takes a path.
         :param comment: A comment to submit with the answer.
         :param final: Whether a rejection ends the review instead of starting another round.
         :param map_index: Restricts the answer to one mapped task instance.
@@ -455,6 +456,7 @@ def _build_request_from_state(task: dagtest.WaitingTask, state: RequestState, ro
         if form_field.has_default:
             form[name]["default"] = form_field.value
     review = _load_review(task, state)
+    attachments = {file.name: dagtest.read_request_file(task, file) or b"" for file in state.attachments}
     return AskedRequest(
         task_id=task.task_id,
         map_index=task.map_index,
@@ -463,7 +465,7 @@ def _build_request_from_state(task: dagtest.WaitingTask, state: RequestState, ro
         subject=question.subject,
         body=question.body,
         content=render_full_body(state),
-        attachments={file.name: dagtest.read_request_file(task, file) or b"" for file in state.attachments},
+        attachments=uploads.read_uploads(state) | attachments,
         rows=list(review.released.values()) if review else (),
         options=question.options,
         form=form,
@@ -548,13 +550,20 @@ def response_of(
         user = Respondent.from_value(answer.by or next(iter(request.assigned_users), DEFAULT_USER))
     defaults = {name: spec["default"] for name, spec in request.form.items() if "default" in spec}
     values = {**defaults, **_convert_form_values(answer)}
+    state = state_of(one)
+    if state is not None:
+        try:
+            values = uploads.upload_paths(one.ti_id, state, values)
+        except OSError as error:
+            raise AnswerNotAccepted(
+                f"The answer {answer} names a file that cannot be read: {error}"
+            ) from None
     if answer.comment:
         values[COMMENT] = answer.comment
     if answer.final:
         values[FINAL_KEY] = True
     values |= _merge_patch_values(values, answer)
     response = dagtest.Response(answer.options, values, user.model_dump())
-    state = state_of(one)
     if state is None:
         return response, ()
     submitted_answer = Answer(chosen_options=answer.options, params_input=values, respondent=user)

@@ -95,7 +95,7 @@ class AskedRequest:
     :param iteration: The loop iteration, starting at 1, or ``None`` outside a loop.
     :param answers_next: The ID of an eligible user who has not voted yet.
     :param content: The body and any result in Markdown, as approvers see them.
-    :param attachments: The content of each attachment, by name.
+    :param attachments: The content of each attachment and uploaded file, by name.
     :param rows: The rows of a table that an approval would release, as JSON values.
     """
 
@@ -159,6 +159,8 @@ def _build_sample_value(schema: Mapping[str, Any]) -> Any:
     for keyword in ("enum", "examples"):
         if schema.get(keyword):
             return schema[keyword][0]
+    if schema.get("format") == "file":
+        return "path/to/file"
     samples_by_type = {"boolean": True, "array": [], "object": {}, "string": "..."}
     json_type = schema.get("type", "string")
     if isinstance(json_type, list):

@@ -13,6 +13,7 @@ from airflow_handoff.hitl.fields import Formats, resolve_field_type
 from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.question import REJECT, FormField, Question
 from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.uploads import list_result_uploads
 
 #: Action ID prefixes of the buttons that answer directly and that open a modal.
 ANSWER_ACTION = "handoff-answer"
@@ -45,6 +46,8 @@ def can_answer(state: RequestState) -> bool:
     """Return whether Slack can show all options, fields and files of a request."""
     question = state.question
     if state.ti_id is None or state.callback is not None or question.multiple or state.files:
+        return False
+    if list_result_uploads(state.result):
         return False
     options_fit = len(question.options) <= MAX_OPTIONS and max(map(len, question.options)) <= MAX_LABEL_CHARS
     return (

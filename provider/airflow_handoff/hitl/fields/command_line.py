@@ -51,6 +51,8 @@ def describe_input(schema: Any, default: Any = None) -> str:
     value_type = resolve_schema_type(schema, default)
     if "enum" in value_type.schema:
         return "|".join(map(to_text, value_type.schema["enum"]))
+    if value_type.control == "file":
+        return "file"
     if value_type.checks_type and "format" in value_type.schema:
         return str(value_type.schema["format"])
     return " or ".join(sorted(_list_accepted_types(value_type.schema) - {"null"})) or "any"

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.hitl.fields.base import Boolean, Choice, Constant, FieldType, Text
 from airflow_handoff.hitl.fields.containers import ListType, Record
+from airflow_handoff.hitl.fields.files import FileType, iter_leaf_types
 from airflow_handoff.hitl.fields.numbers import DecimalNumber, Integer, Number
 from airflow_handoff.hitl.fields.registry import COLUMN_TYPES_BY_FORMAT
 from airflow_handoff.hitl.fields.untyped import LinesOrJson, TextOrJson
@@ -21,6 +22,12 @@ _COMBINATORS = {"anyOf", "oneOf", "allOf", "$ref"}
 def resolve_field_type(field: FormField) -> FieldType:
     """Return the type of a form field."""
     return resolve_schema_type(field.schema, field.value)
+
+
+def list_file_fields(form: Mapping[str, FormField]) -> dict[str, FileType]:
+    """Return the fields of a form that take a file, including those of nested models."""
+    leaves = iter_leaf_types({name: resolve_field_type(field) for name, field in form.items()})
+    return {name: kind for name, kind in leaves if isinstance(kind, FileType)}
 
 
 def resolve_schema_type(schema: Any, default: Any = None) -> FieldType:
@@ -89,6 +96,8 @@ def _build_container_type(
     schema: Mapping[str, Any], sample: Any, definitions: Mapping[str, Any], nullable: bool
 ) -> FieldType | None:
     types = list_json_types(schema) - {"null"}
+    if types == {"object"} and schema.get("format") == "file":
+        return FileType(schema, nullable, sample)
     if types == {"object"} and (properties := schema.get("properties")):
         values = sample if isinstance(sample, Mapping) else {}
         # PostgreSQL does not preserve the order of keys, so generated schemas record it in a list.

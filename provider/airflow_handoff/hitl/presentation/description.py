@@ -38,6 +38,7 @@ from airflow_handoff.hitl.presentation.status import Ending, Reply, Status, desc
 from airflow_handoff.hitl.presentation.table_sums import TableSum, parse_sums
 from airflow_handoff.hitl.question import Question, Respondent
 from airflow_handoff.hitl.state import RequestState, ShownTable
+from airflow_handoff.hitl.uploads import list_result_uploads
 from airflow_handoff.hitl.vote_rounds import list_current_votes
 from airflow_handoff.hitl.votes import map_awaited_users
 
@@ -199,6 +200,8 @@ class Description:
             return "has a table" if state.table else "has attachments"
         if self.question.form:
             return "has a form"
+        if state and list_result_uploads(state.result):
+            return "has an uploaded file"
         if state and state.result and state.result.value is None:
             return "has a result that is too large to show"
         body = render_full_body(state) if state else self.question.body

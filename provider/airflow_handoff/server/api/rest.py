@@ -19,14 +19,15 @@ from airflow_handoff.compat import settings
 from airflow_handoff.hitl.delegation import DelegationGrant
 from airflow_handoff.hitl.delivery.callback import Address, Post
 from airflow_handoff.hitl.question import APPROVE, COMMENT, FINAL_KEY, REJECT
+from airflow_handoff.hitl.uploads import Upload
 from airflow_handoff.server import models
-from airflow_handoff.server.caller import JSON_ONLY, Client, LoopIteration, MapIndex, Name, User
+from airflow_handoff.server.caller import BYTES_ONLY, JSON_ONLY, Client, LoopIteration, MapIndex, Name, User
 from airflow_handoff.server.errors import ApiError, register_error_handlers
 from airflow_handoff.server.limits import RequestLimitsMiddleware
 from airflow_handoff.server.pages import app as pages
 from airflow_handoff.server.pages.request import stages
 from airflow_handoff.server.pages.request.timeline import describe_timeline
-from airflow_handoff.server.services import downloads
+from airflow_handoff.server.services import downloads, uploads
 from airflow_handoff.server.services.answers import callbacks
 from airflow_handoff.server.services.answers.answer import AnswerService
 from airflow_handoff.server.services.answers.shown_question import ShownQuestion
@@ -299,7 +300,7 @@ def list_files(
     user: User,
     try_number: Annotated[int | None, Query(alias="try", ge=1, le=2**31 - 1)] = None,
 ) -> models.Files:
-    """List the attachments and row files of a request, also after its run is deleted."""
+    """List the attachments, row files and uploaded files of a request, also after its run is deleted."""
     return models.Files(files=downloads.list_request_files(user, task_key, try_number))
 
 
@@ -318,6 +319,27 @@ def download_file(
 ) -> Response:
     """Download a file that a request lists."""
     return downloads.serve_file(user, task_key, sha256, csv)
+
+
+@router.post(
+    "/dags/{dag_id}/runs/{run_id}/requests/{task_id}/uploads",
+    responses={
+        **{status: _PROBLEMS[status] for status in (400, 401, 403, 404, 409, 413)},
+        415: {"model": models.Problem, "description": "The body is a form or plain text."},
+        503: {"model": models.Problem, "description": "The store is unavailable."},
+    },
+    dependencies=[BYTES_ONLY],
+    openapi_extra={"requestBody": {"required": True, "content": {"application/octet-stream": {}}}},
+)
+async def upload_file(
+    request: Request,
+    task_key: Annotated[TaskKey, Depends(_parse_task_key)],
+    user: User,
+    field: Annotated[str, Query(max_length=1000, description="The form field that takes the file.")],
+    name: Annotated[str, Query(max_length=4096, description="The name of the file.")],
+) -> Upload:
+    """Upload a file, and get the value to put into that field of an answer."""
+    return await uploads.receive_raw_upload(request, user, task_key, field, name)
 
 
 @router.post(

@@ -7,6 +7,7 @@ from typing import Any
 
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl.delivery.links import build_request_query
+from airflow_handoff.hitl.fields.schema import list_file_fields
 from airflow_handoff.hitl.presentation.description import Description
 from airflow_handoff.hitl.presentation.result import ENGLISH, upgrade_row_body
 from airflow_handoff.hitl.presentation.rounds import describe_plain_rejection
@@ -37,7 +38,8 @@ def add_statuses(
         if detail["task_instance"].get("try_number") == record.try_number:
             description = descriptions[task_key]
             link = f"[{_choose_link_text(description)}](<{root}/handoff/answer?{query}>)"
-            paragraphs = [*_render_status(description, names), link]
+            files = [f"Uploaded: {_escape_line(file.label)}" for file in requests[task_key].list_uploads()]
+            paragraphs = [*_render_status(description, names), *files, link]
             body = description.circumstances.final_body or body
         else:
             paragraphs = [f"[Open the record of this request](<{root}/handoff/record?{query}>)"]
@@ -66,7 +68,10 @@ def _escape_line(text: str) -> str:
 
 
 def _choose_link_text(description: Description) -> str:
-    result = description.state.result if description.state else None
+    state = description.state
+    if state and not description.ending and list_file_fields(state.question.form):
+        return "Open the request page to see or upload a file"
+    result = state.result if state else None
     if result is None or result.table is None or description.ending:
         return "Open the request page"
     return "Review and correct the rows" if result.is_correctable else "Review the rows"

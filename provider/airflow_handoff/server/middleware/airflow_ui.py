@@ -28,6 +28,7 @@ from airflow_handoff.compat import settings
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.delivery.links import prefill_fields
+from airflow_handoff.hitl.fields.schema import list_file_fields
 from airflow_handoff.hitl.presentation.text import escape_markdown
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
@@ -78,6 +79,7 @@ def extend_hitl_details(exchange: Exchange) -> BufferedResponse:
                 _add_values_and_error(detail, request)
             if is_guarded:
                 _hide_patch_fields(detail, requests)
+                _hide_file_fields(detail, requests)
     if is_guarded:
         shown_question.add_markers(details, requests)
     return reply.copy_with_json(content)
@@ -127,6 +129,15 @@ def _hide_patch_fields(detail: dict[str, Any], requests: Mapping[Any, StoredRequ
     for name, field in request.state.question.form.items():
         if name in PATCH_FIELDS and name in params and params[name].get("value") == field.value:
             del params[name]
+
+
+def _hide_file_fields(detail: dict[str, Any], requests: Mapping[Any, StoredRequest]) -> None:
+    """Remove the JSON editors of files. Omitting such a field keeps its file."""
+    request = requests.get(shown_question.parse_task_key(detail))
+    if request is None or request.state is None:
+        return
+    for name in request.state.question.form.keys() & list_file_fields(request.state.question.form).keys():
+        (detail.get("params") or {}).pop(name, None)
 
 
 def _get_referer_query(request: Request, task_key: TaskKey) -> str:

@@ -31,6 +31,7 @@ from airflow_handoff.server.pages.html import (
     build_file_url,
     build_page_query,
     build_page_url,
+    build_upload_url,
     get_base_path,
     join_query,
     render_page,
@@ -38,7 +39,7 @@ from airflow_handoff.server.pages.html import (
 from airflow_handoff.server.pages.inbox import export, history, lists, one_by_one
 from airflow_handoff.server.pages.inbox.list_query import ListQuery, read_position
 from airflow_handoff.server.pages.localization import read_browser_formats
-from airflow_handoff.server.pages.request import changes, downloads, media, receipt, view
+from airflow_handoff.server.pages.request import changes, downloads, file_inputs, media, receipt, view
 from airflow_handoff.server.pages.unsent import browser_storage, form_input
 from airflow_handoff.server.scope import RETURN_COOKIE, is_link_route
 from airflow_handoff.server.services.answers import withdrawal
@@ -101,6 +102,7 @@ def _render_request_page(
     action = join_query(build_page_url(request, stored_request.record), position)
     formats = read_browser_formats(request)
     content["file_url"] = build_file_url(request, stored_request.record)
+    content["upload_url"] = build_upload_url(request, stored_request.record)
     page = view.build_page(
         stored_request, user, formats, action=action, mark=csrf_token, navigation=navigation, **content
     )
@@ -243,10 +245,15 @@ async def submit_reassignment(request: Request, task_key: TaskKeyParam, user: Us
 @router.post("/answer")
 async def send_answer(request: Request, task_key: TaskKeyParam, user: User, airflow: Client) -> Response:
     """Process the form: submit the answer, download a file, or show the input on another page."""
-    form_data = await forms.read_form_data(request)
-    forms.keep_genuine_form(request, form_data, f"user:{user.get_id()}")
-    forms.verify_csrf_token(form_data, f"user:{user.get_id()}")
-    stored_request = await _load_readable_request(task_key, user)
+    if forms.is_multipart(request):
+        await run_in_threadpool(file_inputs.allow_files, request, user, task_key)
+    async with forms.open_form(request) as (form_data, files):
+        forms.keep_genuine_form(request, form_data, f"user:{user.get_id()}")
+        forms.verify_csrf_token(form_data, f"user:{user.get_id()}")
+        stored_request = await _load_readable_request(task_key, user)
+        form_data, refusal = await file_inputs.store_files(user, stored_request, form_data, files)
+    if refusal:
+        return await run_in_threadpool(_render_with_input, request, stored_request, user, form_data, refusal)
     if "download" in form_data:
         download = await run_in_threadpool(downloads.serve_download, stored_request, form_data)
         if download is not None:
@@ -392,12 +399,15 @@ async def _handle_http_error(request: Request, error: Any) -> Response:
         if request.method in ("GET", "HEAD"):
             return _redirect_to_login(request)
         if request.url.path.endswith("/answer"):
-            with suppress(ApiError):
-                return _offer_login(request, await forms.read_form_data(request))
+            with suppress(ApiError, HTTPException):
+                async with forms.open_form(request) as (form_data, _):
+                    return _offer_login(request, form_data)
         return _render_message(request, 401, "Nothing was sent. Log in again, and repeat your last step.")
     if error.status_code == 404:
         return _render_message(request, 404, "This page does not exist.")
-    return _render_message(request, error.status_code, str(error.detail))
+    response = _render_message(request, error.status_code, str(error.detail))
+    response.headers.update(error.headers or {})
+    return response
 
 
 async def _handle_invalid_url(request: Request, _error: Exception) -> Response:

@@ -3,21 +3,23 @@
 from __future__ import annotations
 
 import base64
+import contextlib
 import hashlib
 import hmac
 import json
 import zlib
-from collections.abc import Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qsl
 
 import itsdangerous
 from cryptography.fernet import Fernet, InvalidToken
-from starlette.datastructures import QueryParams
+from starlette.datastructures import QueryParams, UploadFile
 from starlette.requests import Request
 
 from airflow_handoff.hitl.question import FINAL_KEY, REJECT
 from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.limits import MAX_BODY_BYTES
 from airflow_handoff.server.pages.request.controls import normalize_newlines
 from airflow_handoff.server.services import signing
 
@@ -33,6 +35,8 @@ FormData = QueryParams
 _SALT = "airflow_handoff.server.pages"
 _GENUINE_FORM_KEY = "airflow_handoff.genuine_form"
 _MAX_FIELDS = 20_000
+#: Browsers also send the file inputs that are empty.
+_MAX_FILES = 100
 #: A button sends only one field, and a final rejection needs two.
 _FINAL_BUTTON = ("option", FINAL_KEY)
 
@@ -43,9 +47,7 @@ class InvalidForm(ApiError):
 
 async def read_form_data(request: Request) -> FormData:
     """Read the form that a browser sent."""
-    # Browsers without this header are protected by the CSRF token alone.
-    if request.headers.get("sec-fetch-site", "same-origin") not in ("same-origin", "none"):
-        raise ApiError(403, "This form was submitted from another site and was ignored.")
+    _require_same_origin(request)
     content_type = request.headers.get("content-type", "").partition(";")[0].strip().lower()
     if content_type != "application/x-www-form-urlencoded":
         raise ApiError(415, "Send the form as application/x-www-form-urlencoded.")
@@ -54,6 +56,36 @@ async def read_form_data(request: Request) -> FormData:
         fields = parse_qsl(text, keep_blank_values=True, max_num_fields=_MAX_FIELDS, errors="strict")
     except ValueError:
         raise ApiError(400, "The form is not valid UTF-8 or has too many fields.") from None
+    return _build_form_data(fields)
+
+
+def is_multipart(request: Request) -> bool:
+    """Return whether a form may have files."""
+    return request.headers.get("content-type", "").startswith("multipart/form-data")
+
+
+@contextlib.asynccontextmanager
+async def open_form(request: Request) -> AsyncIterator[tuple[FormData, dict[str, UploadFile]]]:
+    """Like :func:`read_form_data`, but also yield the chosen files of a multipart form, by input."""
+    if not is_multipart(request):
+        yield await read_form_data(request), {}
+        return
+    _require_same_origin(request)
+    async with request.form(max_files=_MAX_FILES, max_fields=_MAX_FIELDS) as parts:
+        fields = [(name, part) for name, part in parts.multi_items() if isinstance(part, str)]
+        if sum(len(name) + len(text) for name, text in fields) > MAX_BODY_BYTES:
+            raise ApiError(413, f"The text in a form must not exceed {MAX_BODY_BYTES} bytes.")
+        files = {name: part for name, part in parts.items() if isinstance(part, UploadFile) and part.filename}
+        yield _build_form_data(fields), files
+
+
+def _require_same_origin(request: Request) -> None:
+    # Browsers without this header are protected by the CSRF token alone.
+    if request.headers.get("sec-fetch-site", "same-origin") not in ("same-origin", "none"):
+        raise ApiError(403, "This form was submitted from another site and was ignored.")
+
+
+def _build_form_data(fields: list[tuple[str, str]]) -> FormData:
     if _FINAL_BUTTON in fields:
         fields.remove(_FINAL_BUTTON)
         fields += [("option", REJECT), (FINAL_KEY, "true")]

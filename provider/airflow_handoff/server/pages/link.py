@@ -9,6 +9,7 @@ from __future__ import annotations
 import functools
 import hashlib
 import math
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime, timezone
 from typing import Any
@@ -16,7 +17,8 @@ from typing import Any
 from fastapi import Request, Response
 from fastapi.routing import APIRouter
 from starlette.concurrency import run_in_threadpool
-from starlette.datastructures import QueryParams
+from starlette.datastructures import QueryParams, UploadFile
+from starlette.responses import JSONResponse
 
 from airflow_handoff._schema import entries
 from airflow_handoff._store import records
@@ -32,10 +34,10 @@ from airflow_handoff.server.limits import RateLimiter
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.html import build_page_url, get_base_path, render_page
 from airflow_handoff.server.pages.localization import read_browser_formats
-from airflow_handoff.server.pages.request import downloads, media, receipt, view
+from airflow_handoff.server.pages.request import downloads, file_inputs, media, receipt, view
 from airflow_handoff.server.pages.unsent import browser_storage, form_input
 from airflow_handoff.server.scope import HIDDEN_QUERY_KEY
-from airflow_handoff.server.services import signing
+from airflow_handoff.server.services import signing, uploads
 from airflow_handoff.server.services.answers.answer import MAX_VOTE_ATTEMPTS, AnswerService
 from airflow_handoff.server.services.answers.shown_question import ShownQuestion
 from airflow_handoff.server.services.answers.validation import Submission
@@ -46,6 +48,7 @@ from airflow_handoff.server.services.users.identity import SignedUser, to_respon
 from airflow_handoff.server.services.users.respondents import find_link_denial
 
 router = APIRouter()
+_TOKEN_HEADER = "Handoff-Link"  # noqa: S105
 _DISABLED_MESSAGE = "Signed links are not enabled. Please log in to answer this request."
 _GONE_MESSAGE = "The request in this link has been answered or replaced, or its Dag run was deleted."
 _NOT_SAVED_MESSAGE = "Your answer was not saved."
@@ -272,10 +275,35 @@ def show_link_file(request: Request) -> Response:
     """Serve an attachment for as long as its link shows the request."""
     query = QueryParams(request.scope.get(HIDDEN_QUERY_KEY, b""))
     link = _verify_link(request, query.get("token", ""), is_file_token=True)
+    return media.serve_attachment(_load_request_for_files(link), query.get("sha256", ""), request.headers)
+
+
+@router.post("/link/file")
+async def upload_link_file(request: Request) -> Response:
+    """Receive a file from the script of a link's page, which sends the link's token in a header."""
+    query = QueryParams(request.scope.get(HIDDEN_QUERY_KEY, b""))
+    link = await run_in_threadpool(_verify_link, request, request.headers.get(_TOKEN_HEADER, ""))
+    stored_request = await run_in_threadpool(_load_request_for_files, link)
+    upload = await uploads.receive_raw_upload(
+        request, link.user, stored_request.task_key, query.get("field", ""), query.get("name", "")
+    )
+    return JSONResponse(upload.model_dump())
+
+
+def _load_request_for_files(link: VerifiedLink) -> StoredRequest:
     stored_request = _load_request(link)
     if link.has_ended(stored_request):
         raise ApiError(410, _ENDED_MESSAGE)
-    return media.serve_attachment(stored_request, query.get("sha256", ""), request.headers)
+    return stored_request
+
+
+def _allow_files(request: Request, token: str) -> None:
+    """Raise the limit for a multipart form. Its URL has the token of the link's files for this purpose."""
+    try:
+        link = _verify_link(request, token, is_file_token=True)
+        file_inputs.allow_files(request, link.user, _load_request_for_files(link).task_key)
+    except ApiError as error:
+        file_inputs.explain_denial(request, error)
 
 
 def _render_link_page(
@@ -285,6 +313,7 @@ def _render_link_page(
         if link.is_expired and not content:
             status = 410
         return _render_outcome_page(request, stored_request, link, status, **content)
+    file_token = _get_link_keys().sign_file_token(link.token)
     page = view.build_page(
         stored_request,
         link.user,
@@ -293,7 +322,9 @@ def _render_link_page(
         action=f"{get_base_path(request)}/link",
         mark=forms.create_csrf_token(f"link:{link.digest}"),
         token=link.token,
-        file_url=f"{get_base_path(request)}/link/file?token={_get_link_keys().sign_file_token(link.token)}",
+        file_url=f"{get_base_path(request)}/link/file?token={file_token}",
+        upload_url=f"{get_base_path(request)}/link/file",
+        multipart_action=f"{get_base_path(request)}/link?files={file_token}",
         **content,
     )
     status = page.get("http_status", status)
@@ -340,10 +371,19 @@ def _render_outcome_page(
 @router.post("/link")
 async def answer_link(request: Request) -> Response:
     """Process the form of a link's page: submit the answer, download a file, or show another page."""
-    if request.scope.get(HIDDEN_QUERY_KEY):
+    query = QueryParams(request.scope.get(HIDDEN_QUERY_KEY, b""))
+    if query.keys() - {"files"}:
         # The page sends the token in the body, because URLs are logged.
         raise ApiError(400, "Open the link, then answer on its page.")
-    form_data = await forms.read_form_data(request)
+    if forms.is_multipart(request):
+        await run_in_threadpool(_allow_files, request, query.get("files", ""))
+    async with forms.open_form(request) as (form_data, files):
+        return await _process_form(request, form_data, files)
+
+
+async def _process_form(
+    request: Request, form_data: forms.FormData, files: Mapping[str, UploadFile]
+) -> Response:
     is_answer = {"add", "go", "download"}.isdisjoint(form_data)
     token = form_data.get("token", "")
     forms.keep_genuine_form(request, form_data, f"link:{_hash_token(token)}")
@@ -353,10 +393,21 @@ async def answer_link(request: Request) -> Response:
     if is_answer:
         _enforce_rate_limit(_ANSWER_LIMITER, link.digest)
     stored_request = await run_in_threadpool(_load_request_for_form, link, form_data)
-    if not is_answer and await run_in_threadpool(link.has_ended, stored_request):
+    if (files or not is_answer) and await run_in_threadpool(link.has_ended, stored_request):
         ended_error = ApiError(410, _ENDED_MESSAGE)
         return await run_in_threadpool(
             _render_outcome_page, request, stored_request, link, 410, form_data=form_data, error=ended_error
+        )
+    form_data, refusal = await file_inputs.store_files(link.user, stored_request, form_data, files)
+    if refusal:
+        return await run_in_threadpool(
+            _render_link_page,
+            request,
+            stored_request,
+            link,
+            refusal.status,
+            form_data=form_data,
+            error=refusal,
         )
     if "download" in form_data:
         download = await run_in_threadpool(downloads.serve_download, stored_request, form_data)

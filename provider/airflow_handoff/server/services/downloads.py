@@ -26,9 +26,9 @@ def list_request_files(user: BaseUser, task_key: TaskKey, try_number: int | None
     """Return the files of an attempt, by default the latest."""
     record, requests = _authorize_and_read(user, task_key)
     if record and try_number in (None, record.try_number):
-        state = StoredRequest.from_record(record).state
-        if state:
-            return list(state.files)
+        stored_request = StoredRequest.from_record(record)
+        if stored_request.state:
+            return [*stored_request.state.files, *stored_request.list_uploads()]
     for request in requests:
         attempt = RecordedRequest(
             [entry for entry in request.entries if try_number in (None, entry.try_number)]
@@ -45,9 +45,12 @@ def serve_file(user: BaseUser, task_key: TaskKey, sha256: str, table: str | None
     :param table: The field whose rows to return as CSV.
     """
     record, requests = _authorize_and_read(user, task_key)
-    state = StoredRequest.from_record(record).state if record else None
-    all_snapshots = [snapshots.build_file_snapshot(state.table, state.attachments)] if state else []
-    all_snapshots += [snapshot for request in requests for snapshot in request.snapshots]
+    all_snapshots = []
+    if record and (current := StoredRequest.from_record(record)).state:
+        files = [*current.state.attachments, *current.list_uploads(), *current.list_replaced_uploads()]
+        all_snapshots.append(snapshots.build_file_snapshot(current.state.table, files))
+    for request in requests:
+        all_snapshots += [*request.snapshots, snapshots.build_file_snapshot(None, request.sent_uploads)]
     matches = [
         (snapshot, file)
         for snapshot in all_snapshots

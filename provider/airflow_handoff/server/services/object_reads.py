@@ -1,4 +1,4 @@
-"""Read attachments from ``[handoff] files_path`` in the API server, with a deadline."""
+"""Read and write ``[handoff] files_path`` in the API server, with a deadline."""
 
 from __future__ import annotations
 
@@ -15,10 +15,13 @@ from airflow_handoff.server.errors import ApiError
 log = logging.getLogger(__name__)
 
 _POOL = ReadPool()
+#: Writes take longer, and must not use up the places of reads.
+_WRITE_POOL = ReadPool()
+_WRITE_DEADLINE_SECONDS = 30.0
 
 
 class StoreOutage(ApiError):
-    """Raised if an attachment cannot be read now. Only the log has the cause, which names the store."""
+    """Raised if the store cannot be used now. Only the log has the cause, which names the store."""
 
     def __init__(self) -> None:
         text = "The storage for attachments is unavailable. Try again later."
@@ -37,6 +40,19 @@ def read_object(task_key: TaskKey, file: File, head_sha256: str | None = None) -
         return _POOL.run_read(partial(objects.read_object, key, size, head_sha256), DEADLINE_SECONDS)
     except objects.StoreUnavailable as error:
         log.error("Could not read an attachment of %s: %s", task_key, error)
+        raise StoreOutage from error
+
+
+def write_object(task_key: TaskKey, file: File, content: bytes) -> None:
+    """Store an uploaded file.
+
+    :raises StoreOutage: If the store fails or is too slow.
+    """
+    key = objects.ObjectKey(task_key.dag_id, task_key.run_id, file.sha256)
+    try:
+        _WRITE_POOL.run_read(partial(objects.write_if_missing, key, content), _WRITE_DEADLINE_SECONDS)
+    except objects.StoreUnavailable as error:
+        log.error("Could not store a file that was uploaded to %s: %s", task_key, error)
         raise StoreOutage from error
 
 

@@ -21,10 +21,12 @@ from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.intake import ACCEPTING_PHASES, WOKEN_PHASES, TaskPhase
 from airflow_handoff.hitl.masking import build_form_masker
 from airflow_handoff.hitl.presentation.result import ENGLISH, render_full_body
-from airflow_handoff.hitl.question import COMMENT, FINAL_KEY, Answer, FormField, Question, Respondent
+from airflow_handoff.hitl.question import COMMENT, FINAL_KEY, REJECT, Answer, FormField, Question, Respondent
+from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.recovery import Call
 from airflow_handoff.hitl.state import RequestState, ShownResult
 from airflow_handoff.hitl.tables.correction import Redact
+from airflow_handoff.hitl.uploads import Upload, find_uploads, list_result_uploads
 from airflow_handoff.hitl.validation import Refused
 from airflow_handoff.hitl.verdict import (
     Approved,
@@ -428,6 +430,33 @@ class StoredRequest:
         return build_form_masker(
             secrets.redact_on_server, form, self.state, result.not_secret if result else ()
         )
+
+    def list_uploads(self) -> list[Upload]:
+        """Return the uploaded files that the request shows, which excludes those of secret fields."""
+        row = self.record.row
+        if row is None:
+            return []
+        values = get_default_values(self.question.form)
+        if row.responded_at and tuple(row.chosen_options) != (REJECT,):
+            values |= row.params_input
+        result_uploads = list_result_uploads(self.state.result) if self.state else []
+        return list(dict.fromkeys([*self._find_shown_uploads([values]), *result_uploads]))
+
+    def list_replaced_uploads(self) -> list[Upload]:
+        """Return the files that the form has had before the latest corrections."""
+        if self.state is None:
+            return []
+        versions = [get_default_values(self.question.form)]
+        for vote in (*self.state.earlier, *self.state.votes):
+            versions += [{name: value} for name, values in vote.changed.items() for value in values]
+        earlier_uploads = self._find_shown_uploads(versions)
+        current_uploads = self.list_uploads() if earlier_uploads else ()
+        return [upload for upload in earlier_uploads if upload not in current_uploads]
+
+    def _find_shown_uploads(self, versions: list[dict[str, Any]]) -> list[Upload]:
+        if not find_uploads(versions):  # Masking is slow, and few forms have a file.
+            return []
+        return find_uploads(*map(self.build_masker(), versions))
 
     def render_body_and_result(self, formats: Formats = ENGLISH) -> str:
         """Return the body and any result in Markdown."""

@@ -19,12 +19,15 @@ from airflow_handoff.compat import settings
 from airflow_handoff.hitl.files import File, pack_content, unpack_content
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables.review import TableReview
+from airflow_handoff.hitl.uploads import Upload
 from airflow_handoff.server.services import object_reads
 from airflow_handoff.server.services.object_reads import StoreOutage
 
 #: Attachments that compress to more than 256 KB would slow down Airflow's audit log page.
 _MAX_ARCHIVED_CHARS = 256 * 1024 * 4 // 3
 _MAX_NAME_CHARS = 200
+#: An uploaded file is always an object, and the database has no record of its beginning.
+_UPLOADED_COPY = file_contents.StoredCopy(data="")
 
 
 def read_file(source: RequestRecord | TaskKey, file: File) -> bytes | None:
@@ -52,7 +55,7 @@ class FileReader:
 
         :param needs_only_head: Whether the first ``HEAD_BYTES`` suffice, if they have a hash of their own.
         """
-        copy = _find_copy(source, file.sha256)
+        copy = _UPLOADED_COPY if isinstance(file, Upload) else _find_copy(source, file.sha256)
         if not isinstance(copy, file_contents.StoredCopy):
             return copy
         if self._has_outage:

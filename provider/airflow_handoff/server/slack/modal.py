@@ -22,6 +22,7 @@ from airflow_handoff.server.pages.request.controls import Control, Form
 OPTION_BLOCK_ID = "option"
 _INPUT_ACTION_ID = "value"
 _MAX_HINT_CHARS = 2_000
+_FILE_ADVICE = "To see or upload a file, use “Review request” in the message."
 
 
 def build_message_modal(text: str) -> dict[str, Any]:
@@ -72,6 +73,9 @@ def _build_field_block(name: str, control: Control) -> dict[str, Any]:
         return build_section(
             f"{control.label}: {field_type.format_for_display(field_type.schema['const'], FORMATS)}"
         )
+    if control.widget == "file":
+        label = field_type.format_for_display(control.current, FORMATS) if control.current else "No file"
+        return build_section(f"{control.label}: {label}. {_FILE_ADVICE}")
     if isinstance(field_type, Choice):
         values, labels = zip(*field_type.list_choices(), strict=True)
         selected_index = values.index(text) if text in values else None
@@ -129,9 +133,14 @@ def parse_inputs(question: Question, inputs: Mapping[str, str]) -> tuple[dict[st
     texts = dict(inputs)
     for control in Form(question.form, FORMATS).controls.values():
         if isinstance(control.kind, Choice):
-            values = {str(index): value for index, (value, _) in enumerate(control.kind.list_choices())}
-            texts[control.id] = values.get(inputs.get(control.id, ""), "")
+            choices = {str(index): value for index, (value, _) in enumerate(control.kind.list_choices())}
+            texts[control.id] = choices.get(inputs.get(control.id, ""), "")
     form = Form(question.form, FORMATS, QueryParams(texts))
-    return form.parse_values(), {
-        control.id: control.errors[0] for control in form.controls.values() if control.errors
-    }
+    values = form.parse_values()
+    errors = {}
+    for control in form.controls.values():
+        if control.errors and control.widget == "file":  # Slack shows an error only below an input.
+            errors[OPTION_BLOCK_ID] = f"{control.label}: {control.errors[0]}. {_FILE_ADVICE}"
+        elif control.errors:
+            errors[control.id] = control.errors[0]
+    return values, errors

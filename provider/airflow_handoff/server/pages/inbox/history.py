@@ -297,9 +297,12 @@ def _iter_file_links(
         for audit_table in snapshots.find_tables(question):
             label = f"{state} rows of {audit_table.field} ({len(audit_table.rows):,})"
             files.append((label, from_stored_file(question.file), audit_table.field))
+    attachments = [from_stored_file(attachment) for attachment in question.attachments]
+    files += [(reveal_invisible(file.name), file, None) for file in attachments]
     files += [
-        (reveal_invisible(attachment.name), from_stored_file(attachment), None)
-        for attachment in question.attachments
+        (f"{reveal_invisible(upload.name)} (in an earlier answer)", upload, None)
+        for upload in recorded.sent_uploads
+        if upload not in attachments
     ]
     dag_id, run_id, task_id = (quote(part, safe="") for part in recorded.task_key[:3])
     path = f"v1/dags/{dag_id}/runs/{run_id}/requests/{task_id}/files"

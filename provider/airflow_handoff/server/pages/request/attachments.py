@@ -15,6 +15,7 @@ from airflow_handoff.hitl.presentation.prose import Prose, describe_whitespace
 from airflow_handoff.hitl.presentation.text import reveal_invisible
 from airflow_handoff.hitl.presentation.unified_diff import DIFF_FILE_NAME, parse_hunks
 from airflow_handoff.hitl.question import APPROVE, REJECT
+from airflow_handoff.hitl.uploads import Upload
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages.request import media
 from airflow_handoff.server.services import request_files
@@ -58,7 +59,17 @@ class Preview(NamedTuple):
     @property
     def is_compared(self) -> bool:
         """Whether the page has a comparison that says as much."""
-        return bool(self.hunks) or self.name == BEFORE_FILE_NAME
+        return bool(self.hunks) or _has_reserved_name(self.file, BEFORE_FILE_NAME)
+
+    @property
+    def is_uploaded(self) -> bool:
+        """Whether it comes from a user, and not from the Dag."""
+        return isinstance(self.file, Upload)
+
+
+def _has_reserved_name(file: File, *names: str) -> bool:
+    """Return whether the task has made a file for a comparison. A user can give any name to an upload."""
+    return file.name.lower() in names and not isinstance(file, Upload)
 
 
 class PlacedFiles(NamedTuple):
@@ -118,7 +129,7 @@ def _read_shown_part(
 
 
 def _may_be_compared(file: File) -> bool:
-    return file.name.lower() == DIFF_FILE_NAME and file.size <= _MAX_BYTES_PER_CHAR * _MAX_COMPARED_CHARS
+    return _has_reserved_name(file, DIFF_FILE_NAME) and file.size <= _MAX_BYTES_PER_CHAR * _MAX_COMPARED_CHARS
 
 
 def _add_content(preview: Preview, data: bytes | None) -> Preview:
@@ -138,7 +149,8 @@ def place_files(previews: Sequence[Preview], *, has_table: bool) -> PlacedFiles:
     in_pane = []
     listed = []
     for preview in previews:
-        if preview.is_missing or preview.is_unavailable or preview.name in (BEFORE_FILE_NAME, DIFF_FILE_NAME):
+        is_comparison = _has_reserved_name(preview.file, BEFORE_FILE_NAME, DIFF_FILE_NAME)
+        if preview.is_missing or preview.is_unavailable or is_comparison:
             listed.append(preview)
         else:
             in_pane.append(preview)
@@ -190,7 +202,7 @@ def _add_text_preview(preview: Preview, data: bytes) -> Preview:
         return preview
     if name.endswith(".txt"):
         return _add_prose_preview(preview, text)
-    if name == DIFF_FILE_NAME and not preview.is_partial and len(text) <= _MAX_COMPARED_CHARS:
+    if _may_be_compared(preview.file) and not preview.is_partial and len(text) <= _MAX_COMPARED_CHARS:
         preview = preview._replace(hunks=[_drop_blank_lines(*hunk) for hunk in parse_hunks(text)])
     is_diff = name.endswith((".diff", ".patch"))
     excerpt = text[:_MAX_TEXT_CHARS]

@@ -33,7 +33,10 @@ _MAX_ROW_CHARS = 3 * MAX_CHARS
 
 
 class RequestFiles(NamedTuple):
-    """The files of a request, and the patch of its table unless that is the one in the table's own file."""
+    """The files of a request, and the patch of its table unless that is the one in the table's own file.
+
+    :param attachments: The files that the Dag has attached, followed by those that users have uploaded.
+    """
 
     table: ShownTable | None = None
     attachments: Sequence[File] = ()
@@ -47,13 +50,15 @@ def read_request_files(request: StoredRequest) -> RequestFiles:
     if state is None:
         snapshot = _read_outcome_snapshot(request)
         if snapshot is None:
-            return RequestFiles(table=None, attachments=[])
+            return RequestFiles(table=None, attachments=request.list_uploads())
         table = snapshots.to_shown_table(snapshot.table) if snapshot.table else None
         return RequestFiles(table, [snapshots.from_stored_file(file) for file in snapshot.attachments])
     values = get_default_values(state.question.form)
     if row and row.responded_at and APPROVE in row.chosen_options:
         values = dict(request.build_masker()(values | row.params_input))
-    return RequestFiles(state.table, state.attachments, Patch.from_form_values(values))
+    return RequestFiles(
+        state.table, [*state.attachments, *request.list_uploads()], Patch.from_form_values(values)
+    )
 
 
 def build_content(
@@ -143,7 +148,7 @@ def _build_comparison(shown_result: ShownResult | None, formats: Formats) -> dic
 
 
 def _read_compared_result(request: StoredRequest, snapshot: entries.Snapshot) -> ShownResult | None:
-    if not any(file.name == BEFORE_FILE_NAME for file in snapshot.attachments):
+    if not any(file.name == BEFORE_FILE_NAME and not file.uploaded_to for file in snapshot.attachments):
         return None
     return parse_recorded_result(read_outcomes([request]).get(request.record.ti_id))
 

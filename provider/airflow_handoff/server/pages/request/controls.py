@@ -7,6 +7,7 @@ such as microseconds or the UTC offset, therefore changes only if the user edits
 from __future__ import annotations
 
 import functools
+import mimetypes
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -21,6 +22,7 @@ from airflow_handoff.hitl.fields import FieldType, Formats, InvalidInput, Path, 
 from airflow_handoff.hitl.fields.alignment import align_items
 from airflow_handoff.hitl.fields.base import Choice, dump_sorted_json
 from airflow_handoff.hitl.fields.containers import ListType, Record
+from airflow_handoff.hitl.fields.files import FileType, parse_control_text
 from airflow_handoff.hitl.fields.rendering import fits_control
 from airflow_handoff.hitl.fields.schema import list_json_types
 from airflow_handoff.hitl.fields.untyped import LinesOrJson, TextOrJson
@@ -30,6 +32,7 @@ from airflow_handoff.hitl.presentation.sentences import has_several_sentences
 from airflow_handoff.hitl.presentation.text import reveal_invisible, truncate_at_word
 from airflow_handoff.hitl.presentation.text_changes import MAX_SHORT_CHARS
 from airflow_handoff.hitl.question import COMMENT, MAX_INPUT_BYTES, FormField
+from airflow_handoff.hitl.uploads import Upload
 from airflow_handoff.hitl.values import find_input_errors
 from airflow_handoff.server.pages.request.notation import Notation
 
@@ -313,6 +316,30 @@ class ScalarListControl(Control):
         return values
 
 
+class FileControl(Control):
+    """A hidden input with the value of an uploaded file. ``file_inputs.py`` or a script fills it."""
+
+    kind: FileType
+
+    @property
+    def upload(self) -> Upload | None:
+        """The file that it has."""
+        return parse_control_text(self.texts[-1])
+
+    @property
+    def accepted_types(self) -> str:
+        """The attribute ``accept``. A phone offers its camera only for the media type of an image."""
+        media_types = (mimetypes.types_map.get(extension, "") for extension in self.kind.extensions)
+        image_types = [media_type for media_type in media_types if media_type.startswith("image/")]
+        return ",".join(dict.fromkeys([*self.kind.extensions, *image_types]))
+
+    def load_form_data(self, form_data: QueryParams) -> None:
+        """Load the submitted value, unless the user has removed the file."""
+        super().load_form_data(form_data)
+        if f"{self.id}-remove" in form_data:
+            self.texts = [""]
+
+
 class GroupControl(Control):
     """The controls of a nested model."""
 
@@ -557,7 +584,9 @@ def create_control(
     if current is not None:
         kind = replace(kind, sample=current)
     control_class: type[Control] = Control
-    if isinstance(kind, Record) and isinstance(current, Mapping | None):
+    if isinstance(kind, FileType):
+        control_class = FileControl
+    elif isinstance(kind, Record) and isinstance(current, Mapping | None):
         control_class = GroupControl
     elif isinstance(kind, ListType) and isinstance(current, list | tuple | None):
         control_class = _choose_list_control(kind.item_type, current or ())
@@ -586,6 +615,14 @@ def _choose_list_control(item_type: FieldType, values: Sequence[Any]) -> type[Co
 
 def _is_long_text(value: object) -> bool:
     return isinstance(value, str) and len(value) > MAX_SHORT_CHARS
+
+
+def _iter_file_fields(controls: Mapping[str, Control], prefix: str = "") -> Iterator[tuple[str, str]]:
+    for name, control in controls.items():
+        if isinstance(control, FileControl):
+            yield control.id, f"{prefix}{name}"
+        elif isinstance(control, GroupControl):
+            yield from _iter_file_fields(control.children, f"{prefix}{name}.")
 
 
 class Form:
@@ -623,6 +660,11 @@ class Form:
         """Yield all controls, including nested ones."""
         for control in self.controls.values():
             yield from control.walk()
+
+    @functools.cached_property
+    def file_fields(self) -> dict[str, str]:
+        """The name of each field that takes a file, by the ID of its control."""
+        return dict(_iter_file_fields(self.controls))
 
     def group_by_section(self) -> dict[str, dict[str, Control]]:
         """Return the controls by the heading of their section, starting with those that have none."""

@@ -69,7 +69,7 @@ def serve_attachment(request: StoredRequest, sha256: str, request_headers: Mappi
 
     This blocks. The caller must check that the user may read the request's page.
     """
-    attachments = content.read_request_files(request).attachments
+    attachments = [*content.read_request_files(request).attachments, *request.list_replaced_uploads()]
     file = next((file for file in attachments if file.sha256 == sha256), None)
     if file is None:
         raise ApiError(404, "The request does not have this file. Reload the request.")

@@ -9,6 +9,7 @@ from typing import NamedTuple
 from airflow_handoff.hitl.fields import FieldType, Formats
 from airflow_handoff.hitl.fields.base import Choice
 from airflow_handoff.hitl.fields.containers import ListType
+from airflow_handoff.hitl.fields.files import parse_control_text
 from airflow_handoff.hitl.fields.temporal import Date, DateTime, Time
 
 _PICKER_TYPES = {kind.control: kind({}) for kind in (Date, Time, DateTime)}
@@ -36,6 +37,8 @@ class Notation(NamedTuple):
         """Format what a browser has submitted. Text that is invalid stays as it is."""
         if self.control == "boolean":
             return ["checked" if texts else "not checked"]
+        if self.control == "file":
+            return [upload.label for upload in map(parse_control_text, texts) if upload]
         if self.control == "choice":
             return [self.labels.get(text) or _format_choice(text) for text in texts]
         if kind := _PICKER_TYPES.get(self.control):

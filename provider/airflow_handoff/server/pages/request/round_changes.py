@@ -169,7 +169,7 @@ def _find_previous_form_values(rejection: entries.Answer | None) -> dict[str, An
 def _compare_attachments(state: RequestState, snapshot: entries.Snapshot | None) -> _Comparison:
     if snapshot is None:
         return _Comparison(skipped="the attachments" if state.attachments else "")
-    old = {(file.name, file.sha256) for file in snapshot.attachments}
+    old = {(file.name, file.sha256) for file in snapshot.attachments if not file.uploaded_to}
     new = {(file.name, file.sha256) for file in state.attachments}
     names = sorted({name for name, _ in old ^ new})
     skipped = ""

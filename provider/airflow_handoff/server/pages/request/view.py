@@ -25,6 +25,7 @@ from airflow_handoff.hitl.presentation.status import Status
 from airflow_handoff.hitl.presentation.text_changes import MAX_SHORT_CHARS
 from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.tables.review import Patch
+from airflow_handoff.hitl.uploads import find_uploads
 from airflow_handoff.hitl.verdict import Counted
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms, users
@@ -134,8 +135,12 @@ def build_page(
         if request.state and request.state.policy and request.state.policy.max_rounds > 1:
             page |= rounds.build_content(Viewer(user).check_access(request), formats)
         page |= _build_input_content(page, user, formats, form_data, error)
+        page["replaced_files"] = request.list_replaced_uploads()
+        # A user can replace the file of a field, so that one does not disable the buttons.
+        replaceable = find_uploads(get_default_values(request.question.form))
+        needed_files = [preview for preview in page["attachments"] if preview.file not in replaceable]
         page["file_problem"] = attachments.find_file_problem(
-            page["attachments"], request.question.options, lacks_rows=page["lacks_rows"]
+            needed_files, request.question.options, lacks_rows=page["lacks_rows"]
         )
         page["masked_fields"] = content.list_secret_fields(request) if page["read_only"] else []
         can_continue = not (page["read_only"] or request.is_dag_paused)

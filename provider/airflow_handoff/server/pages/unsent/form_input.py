@@ -393,8 +393,12 @@ def collect_unsent_input(request: StoredRequest | None, form_data: forms.FormDat
     """Return all of a user's input, for a page without a form."""
     if request is None or request.state is None:
         return read_unsent_input(form_data)
+    return read_unsent_input(form_data, build_displayed_form(request, form_data))
+
+
+def build_displayed_form(request: StoredRequest, form_data: forms.FormData) -> Form | None:
+    """Return the form that the user saw, with their input, if at most corrections have changed it since."""
     displayed_question = _find_displayed_question(request, form_data)
     if displayed_question is None:
-        return read_unsent_input(form_data)
-    form = _build_form(request, displayed_question, read_submitted_formats(form_data), form_data)
-    return read_unsent_input(form_data, form)
+        return None
+    return _build_form(request, displayed_question, read_submitted_formats(form_data), form_data)

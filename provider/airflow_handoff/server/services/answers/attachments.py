@@ -6,6 +6,7 @@ from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.question import REJECT, Answer
 from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.uploads import list_request_uploads
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.request_files import FileReader
 
@@ -15,20 +16,21 @@ class AttachmentCheck:
 
     def __init__(self) -> None:
         self._reader = FileReader()
-        self._is_stored_by_hash: dict[str, bool] = {}
+        self._is_stored_by_file: dict[File, bool] = {}
 
     def require_attachments(self, record: RequestRecord, state: RequestState, answer: Answer) -> None:
         """Raise an :class:`ApiError` if an attachment cannot be read, unless the answer is a rejection."""
         if not needs_files(answer):
             return
-        missing_names = [repr(file.name) for file in state.attachments if not self._is_stored(record, file)]
+        files = [*state.attachments, *list_request_uploads(state, answer.params_input)]
+        missing_names = [repr(file.name) for file in files if not self._is_stored(record, file)]
         if missing_names:
             raise build_missing_file_error(", ".join(missing_names))
 
     def _is_stored(self, record: RequestRecord, file: File) -> bool:
-        if file.sha256 not in self._is_stored_by_hash:
-            self._is_stored_by_hash[file.sha256] = self._reader.read_file(record, file) is not None
-        return self._is_stored_by_hash[file.sha256]
+        if file not in self._is_stored_by_file:
+            self._is_stored_by_file[file] = self._reader.read_file(record, file) is not None
+        return self._is_stored_by_file[file]
 
 
 def needs_files(answer: Answer) -> bool:

@@ -32,7 +32,7 @@ from airflow_handoff.hitl.values import describe_schema_errors
 from airflow_handoff.hitl.verdict import Counted, Decision, evaluate_event
 from airflow_handoff.hitl.votes import describe_vote_to_voter, explain_unneeded_approval
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.services.answers import shown_question, tables
+from airflow_handoff.server.services.answers import own_uploads, shown_question, tables
 from airflow_handoff.server.services.answers.attachments import AttachmentCheck
 from airflow_handoff.server.services.answers.shown_question import ShownQuestion
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
@@ -114,6 +114,7 @@ def evaluate_answer(access: Access, submission: Submission) -> Decision | None:
         raise _build_forbidden_error(denial)
     require_in_time(request, submission)
     require_storable_numbers(submission.params_input)
+    own_uploads.require_own_uploads(access, submission.params_input)
     if request.state is None:
         _validate_against_row(request, submission)
         return None

@@ -115,9 +115,9 @@ def read_entries_by_kind(
 
 
 def get_respondent(entry: AnyLogEntry) -> Respondent:
-    """Return who gave an answer, as its request refers to them."""
+    """Return who gave an answer or uploaded a file, as its request refers to them."""
     details = entry.details
-    if isinstance(details, entries.Answer) and details.respondent:
+    if isinstance(details, entries.Answer | entries.Uploaded) and details.respondent:
         return Respondent(id=details.respondent.id, name=details.respondent.name)
     return Respondent.from_value(entry.owner or "")
 

@@ -28,6 +28,7 @@ from airflow_handoff._store.audit_log import AnyLogEntry, D, LogEntry
 from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.hitl.presentation.status import CHOICE_OUTCOMES, Ending, Reply
 from airflow_handoff.hitl.question import APPROVED_OUTCOMES
+from airflow_handoff.hitl.uploads import Upload, find_uploads
 
 
 @dataclass(frozen=True)
@@ -86,6 +87,11 @@ class RecordedRequest:
     def question(self) -> Snapshot | None:
         """The latest of them."""
         return next(iter(self.snapshots), None)
+
+    @property
+    def sent_uploads(self) -> list[Upload]:
+        """The files in all its answers, including those that were refused or replaced."""
+        return find_uploads([entry.details.params_input for entry in self.filter_entries(Answer)])
 
     @property
     def requester(self) -> Requester | None:

@@ -24,6 +24,7 @@ from airflow_handoff.hitl.presentation.result import find_lone_text, mask_body, 
 from airflow_handoff.hitl.question import COMMENT, FormField, Question, to_field_name
 from airflow_handoff.hitl.state import ShownResult, ShownTable
 from airflow_handoff.hitl.tables import search_text
+from airflow_handoff.hitl.uploads import find_uploads, list_result_uploads, parse_upload
 from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.request import StoredRequest
 
@@ -50,7 +51,10 @@ def build_snapshot(
     masked_fields = secrets.redact_on_server({"subject": question.subject, "body": body})
     masked_fields["values"] = secrets.redact_on_server(form, result.not_secret if result else ())
     table = result.table if result else None
-    snapshot = build_file_snapshot(table, attachments)
+    uploads = find_uploads(masked_fields["values"])
+    snapshot = build_file_snapshot(
+        table, list(dict.fromkeys([*attachments, *uploads, *list_result_uploads(result)]))
+    )
     snapshot.subject = shorten_text(masked_fields["subject"], MAX_SUBJECT_CHARS)
     snapshot.body = shorten_text(masked_fields["body"], MAX_BODY_CHARS)
     snapshot.values = _truncate_values(masked_fields["values"])
@@ -85,9 +89,8 @@ def rebuild_with_result(request: StoredRequest, snapshot: Snapshot, result: Show
         if name not in result_values
     }
     question = Question(subject=snapshot.subject, body=snapshot.body, options=(), form=form)
-    return build_snapshot(
-        request, question, {}, result, [from_stored_file(file) for file in snapshot.attachments]
-    )
+    attachments = [from_stored_file(file) for file in snapshot.attachments if not file.uploaded_to]
+    return build_snapshot(request, question, {}, result, attachments)
 
 
 def _collect_values_and_schemas(
@@ -132,12 +135,12 @@ def build_file_snapshot(table: ShownTable | None, attachments: Sequence[File]) -
 
 def to_stored_file(file: File) -> StoredFile:
     """Convert the description of a file for an entry."""
-    return StoredFile(name=file.name, size=file.size, sha256=file.sha256)
+    return StoredFile(**dict(file))
 
 
 def from_stored_file(stored: StoredFile) -> File:
     """Reverse :func:`to_stored_file`."""
-    return File(name=stored.name, size=stored.size, sha256=stored.sha256)
+    return parse_upload(dict(stored)) or File(name=stored.name, size=stored.size, sha256=stored.sha256)
 
 
 def to_shown_table(table: StoredTable) -> ShownTable:

@@ -446,7 +446,7 @@ def _build_facts(state: RequestState, access: Access, lookups: _Lookups) -> Hand
             )
             for refusal in state.refused
         ],
-        files=list(state.files),
+        files=[*state.files, *access.request.list_uploads()],
         table=table,
     )
 

@@ -1,0 +1,112 @@
+"""The value that stands for an uploaded file in an answer or a result."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Annotated, Any
+
+from pydantic import Field, ValidationError
+
+from airflow_handoff.hitl.files import MAX_ATTACHMENTS, MB, OBJECT_LIMITS, File
+
+if TYPE_CHECKING:
+    from airflow_handoff.hitl.state import RequestState, ShownResult
+
+_MAX_NAME_BYTES = 200
+_MAX_EXTENSION_CHARS = 12
+_RUN_KEY = "uploaded_to"
+_KEYS = {"name", "size", "sha256", _RUN_KEY}
+#: Control characters, line separators, surrogates, and the characters that change the direction of text.
+_UNSAFE_CHARS = re.compile(r"[\x00-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\ud800-\udfff]")
+
+
+class Upload(File):
+    """A file that a user has uploaded. It is always in ``[handoff] files_path``.
+
+    :param uploaded_to: The run that has the object, as ``DAG_ID/RUN_ID``.
+    """
+
+    sha256: Annotated[str, Field(pattern=r"^[0-9a-f]{64}$")]
+    uploaded_to: str
+
+    @classmethod
+    def from_upload(cls, dag_id: str, run_id: str, name: str, content: bytes) -> Upload:
+        """Describe *content*. The name must be the result of :func:`clean_name`."""
+        return cls(**dict(File.from_content(name, content)), uploaded_to=f"{dag_id}/{run_id}")
+
+    @property
+    def run(self) -> tuple[str, str]:
+        """The Dag ID and the run ID. Only the second can contain a slash."""
+        dag_id, _, run_id = self.uploaded_to.partition("/")
+        return dag_id, run_id
+
+    @property
+    def label(self) -> str:
+        """The name, with enough to tell it from another file of that name."""
+        return f"{clean_name(self.name)} ({self.readable_size}, SHA-256 {self.sha256[:8]})"
+
+
+def clean_name(name: str) -> str:
+    """Return a label for the name that a client has sent. A long one keeps its extension."""
+    last_segment = re.split(r"[/\\]", name)[-1]
+    name = re.sub(r"\A[\s.-]+", "", _UNSAFE_CHARS.sub("", last_segment)).rstrip()
+    if len(name.encode()) <= _MAX_NAME_BYTES:
+        return name or "file"
+    _, dot, extension = name[-_MAX_EXTENSION_CHARS:].partition(".")
+    ending = dot + extension
+    return name.encode()[: _MAX_NAME_BYTES - len(ending.encode())].decode(errors="ignore") + ending
+
+
+def parse_upload(value: object) -> Upload | None:
+    """Return the file that a JSON value stands for, if it does."""
+    if not isinstance(value, dict) or _RUN_KEY not in value or value.keys() != _KEYS:
+        return None
+    try:
+        return Upload.model_validate(value, strict=True)
+    except ValidationError:
+        return None
+
+
+def is_upload(value: object) -> bool:
+    """Return whether a Python value is an uploaded file, as a model or as JSON."""
+    return isinstance(value, Upload) or parse_upload(value) is not None
+
+
+def find_uploads(*values: object) -> list[Upload]:
+    """Return the distinct files in JSON values, at any depth."""
+    return list(dict.fromkeys(_iter_uploads(values)))
+
+
+def _iter_uploads(value: object) -> Iterator[Upload]:
+    if upload := parse_upload(value):
+        yield upload
+    elif isinstance(value, dict | list | tuple):
+        for item in value.values() if isinstance(value, dict) else value:
+            yield from _iter_uploads(item)
+
+
+def list_result_uploads(result: ShownResult | None) -> list[Upload]:
+    """Return the files in the parts of a result that its form does not correct."""
+    if result is None or result.value is None or _RUN_KEY not in result.value:
+        return []
+    value = json.loads(result.value)
+    if result.edited and isinstance(value, dict):
+        value = {key: item for key, item in value.items() if key not in result.edited}
+    return find_uploads(value)
+
+
+def list_request_uploads(state: RequestState, values: Mapping[str, Any] | None = None) -> list[Upload]:
+    """Return the files that a request passes on if it is answered with these form values, or its defaults."""
+    all_values = {name: field.value for name, field in state.question.form.items()} | dict(values or {})
+    return list(dict.fromkeys([*find_uploads(all_values), *list_result_uploads(state.result)]))
+
+
+def describe_excess(uploads: Sequence[Upload]) -> str | None:
+    """Return a clause if the uploaded files of one request exceed the limits of its attachments."""
+    if len(uploads) > MAX_ATTACHMENTS:
+        return f"a request can have {MAX_ATTACHMENTS} uploaded files, but this one has {len(uploads)}"
+    if sum(upload.size for upload in uploads) > OBJECT_LIMITS.total_bytes:
+        return f"the uploaded files exceed the limit of {OBJECT_LIMITS.total_bytes // MB} MB in all"
+    return None

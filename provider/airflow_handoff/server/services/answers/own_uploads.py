@@ -1,0 +1,72 @@
+"""The files that a user has uploaded to a request, and so may name in an answer. Blocks on the database."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from airflow_handoff._schema import entries
+from airflow_handoff._store import attempts, audit_log
+from airflow_handoff._store.audit_log import D
+from airflow_handoff.hitl.question_parts import get_default_values
+from airflow_handoff.hitl.uploads import Upload, describe_excess, find_uploads, list_request_uploads
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.services.audit import reading, snapshots, submitted_values
+from airflow_handoff.server.services.users.access import Access
+
+_MAX_ENTRIES = 5_000
+
+
+def record_upload(access: Access, upload: Upload, username: str) -> None:
+    """Note that a user has stored a file."""
+    user = entries.User(id=access.respondent.id, name=access.respondent.name)
+    details = entries.Uploaded(respondent=user, file=snapshots.to_stored_file(upload))
+    audit_log.append_entry(details, access.request.record, username)
+
+
+def read_own_uploads(access: Access) -> set[Upload]:
+    """Return what the user has uploaded since the task was last cleared."""
+    return set(find_uploads([dict(details.file) for details in _read_own_entries(access, entries.Uploaded)]))
+
+
+def read_sent_uploads(access: Access) -> set[Upload]:
+    """Return the files in the user's answers since the task was last cleared."""
+    answers = _read_own_entries(access, entries.Answer)
+    return set(find_uploads([submitted_values.read_values(details).values for details in answers]))
+
+
+def _read_own_entries(access: Access, kind: type[D]) -> list[D]:
+    record = access.request.record
+    current_attempts = attempts.read_attempts(record).current
+    attempt_ids = {attempt.id for attempt in current_attempts}
+    first_try = min(attempt.try_number for attempt in current_attempts)
+    log_entries = reading.read_entries_by_kind(
+        record.task_key, kind, limit=_MAX_ENTRIES, after_try=first_try - 1
+    )
+    return [
+        entry.details
+        for entry in log_entries
+        if entry.details.ti_id in attempt_ids and access.respondent.is_same_as(reading.get_respondent(entry))
+    ]
+
+
+def require_own_uploads(access: Access, values: Mapping[str, Any]) -> None:
+    """Raise an :class:`ApiError` unless each file is the user's own, or the one that its field has.
+
+    This includes rejections and untyped fields, because the record of any answer makes its files readable.
+    """
+    request = access.request
+    if not find_uploads(dict(values)):
+        return
+    current_values = get_default_values(request.question.form)
+    own_uploads = read_own_uploads(access)
+    reasons = [
+        f"field {name!r}: you have not uploaded {upload.label} to this request. Upload it again."
+        for name, value in values.items()
+        for upload in find_uploads(value)
+        if upload not in own_uploads and upload not in find_uploads(current_values.get(name))
+    ]
+    if request.state and (excess := describe_excess(list_request_uploads(request.state, values))):
+        reasons.append(f"{excess}.")
+    if reasons:
+        raise ApiError(400, " ".join(reasons), reasons=reasons)
