@@ -24,7 +24,6 @@ from tests.model.exports import (
     read_record_page,
     read_released_rows,
 )
-from tests.model.generated.ledger import LOGS_ATTEMPTS
 from tests.model.history_pages import read_list_rows as listed
 from tests.model.reviews import INVOICES, Review
 from tests.model.run import Run
@@ -131,7 +130,6 @@ def test_rule_that_approves_again_after_a_crash_releases_once(airflow, both):
         assert len(read_released_rows(sheets)) == 6
 
 
-@pytest.mark.skipif(not LOGS_ATTEMPTS, reason="a documented limit of the export on Airflow 3.1")
 def test_approval_whose_task_failed_releases_nothing(airflow, both):
     run = table(airflow)
     send(run, "ada", **PATCH)

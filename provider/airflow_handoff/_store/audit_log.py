@@ -36,7 +36,7 @@ from airflow_handoff._store.sql import (
     match_time_range,
     open_read_session,
 )
-from airflow_handoff.compat.versions import HAS_REGIONS
+from airflow_handoff.compat.versions import HAS_REGIONS, HAS_STATE_ENTRIES
 
 if TYPE_CHECKING:
     from sqlalchemy.sql import ColumnElement
@@ -142,6 +142,13 @@ def append_entry(
     """Add an :func:`build_entry` in a separate transaction."""
     with create_session(scoped=False) as session:
         session.add(build_entry(details, about, owner, display_name))
+
+
+def append_failure(record: RequestRecord) -> None:
+    """Add the entry with which Airflow logs that an attempt has failed."""
+    columns = dict(zip(("dag_id", "run_id", "task_id", "map_index"), record.task_key, strict=False))
+    with create_session(scoped=False) as session:
+        session.add(Log(event="failed", try_number=record.try_number, **columns))
 
 
 def is_complete_since(timestamp: datetime, dag_id: str | None = None) -> bool:
@@ -270,9 +277,10 @@ def find_retried_tasks(tasks: Iterable[TaskColumns], events: Sequence[str]) -> s
 def find_entries_before_failure(log_entries: Sequence[AnyLogEntry]) -> set[int]:
     """Return the IDs of those entries after which the process that caused them failed, according to Airflow.
 
-    Marking a task as failed does not count. Airflow 3.1 logs neither starts nor successes, so a failure
-    could belong to a later run with the same ID there, and is ignored.
+    Marking a task as failed does not count.
     """
+    if not HAS_STATE_ENTRIES:
+        return _find_entries_before_same_try_failed(log_entries)
     query = select(Log.id, Log.event, Log.dag_id, Log.run_id, Log.task_id, Log.map_index)
     states: defaultdict[TaskColumns, list[tuple[int, str]]] = defaultdict(list)
     tasks = [log_entry.task for log_entry in log_entries]
@@ -286,6 +294,29 @@ def find_entries_before_failure(log_entries: Sequence[AnyLogEntry]) -> set[int]:
         if earlier_events[-1:] == ["running"] and later_events and later_events[0] in _FAILURE_EVENTS:
             entry_ids.add(log_entry.id)
     return entry_ids
+
+
+def _find_entries_before_same_try_failed(log_entries: Sequence[AnyLogEntry]) -> set[int]:
+    """Without entries for starts and successes, a failure could belong to a later run with the same ID."""
+    query = select(Log.id, Log.event, Log.try_number, Log.dag_id, Log.run_id, Log.task_id, Log.map_index)
+    rows_by_task: defaultdict[TaskColumns, list[Any]] = defaultdict(list)
+    tasks = [log_entry.task for log_entry in log_entries]
+    for batch_condition in _match_tasks_in_batches(tasks, ("failed", Event.REQUESTED, Event.OUTCOME)):
+        for row in sorted(fetch_rows(query.where(batch_condition))):
+            rows_by_task[tuple(row[3:])].append(row)
+    entry_ids = set()
+    for log_entry in log_entries:
+        later_rows = [row for row in rows_by_task[log_entry.task] if row.id > log_entry.id]
+        if not later_rows or tuple(later_rows[0][1:3]) != ("failed", log_entry.try_number):
+            continue
+        if not _was_run_deleted(log_entry, before_id=later_rows[0].id):
+            entry_ids.add(log_entry.id)
+    return entry_ids
+
+
+def _was_run_deleted(log_entry: AnyLogEntry, before_id: int) -> bool:
+    query = select(Log.id).filter_by(dag_id=log_entry.dag_id, run_id=log_entry.run_id, event="delete_dag_run")
+    return bool(fetch_rows(query.where(Log.id.between(log_entry.id, before_id)).limit(1)))
 
 
 def _match_tasks_in_batches(

@@ -98,6 +98,8 @@ HAS_RAW_NEXT_KWARGS = _VERSION >= (3, 2)
 HAS_SDK_SERDE = _VERSION >= (3, 2)
 #: Each try's answer can be read back over the REST API (3.2 and later).
 HAS_ANSWER_HISTORY = _VERSION >= (3, 2)
+#: The audit log has the start of each attempt, and the state that its worker reports (3.2 and later).
+HAS_STATE_ENTRIES = _VERSION >= (3, 2)
 #: Tasks are traced through OpenTelemetry's global tracer provider (3.2 and later).
 HAS_GLOBAL_TRACER = _VERSION >= (3, 2)
 #: The SDK has its own metrics backend (3.2 and later).
