@@ -10,6 +10,7 @@ import re
 import zlib
 from contextlib import suppress
 from datetime import datetime, timedelta, timezone
+from unittest import mock
 
 import pytest
 from dev.payments import Payments, pay
@@ -19,7 +20,7 @@ from tests.model.reviews import Page, Review
 from tests.model.test_export_gaps import die_after_the_outcome, effects
 
 from airflow_handoff.decorators import Question, ask, task
-from airflow_handoff.operators.hitl import ApprovalOperator
+from airflow_handoff.operators.hitl import ApprovalOperator, HITLOperator
 
 RETRY = {"retries": 1, "retry_delay": 0}
 
@@ -94,10 +95,61 @@ def test_an_answer_that_a_retry_has_replaced_is_not_counted(airflow, build, outc
     assert effects(export_sheets(run)) == [("ada", "no", outcome), ("bob", "yes", outcome)]
 
 
+def fail_after_the_outcome(run):
+    """Approve, and let the worker report an error that comes after the outcome."""
+    with mock.patch.object(HITLOperator, "post_execute", side_effect=OSError("No space left")):
+        run.approve("ada")
+
+
+@pytest.mark.compat
+@pytest.mark.parametrize("fail", [fail_after_the_outcome, lambda run: run.approve_and_lose_worker("ada")])
+def test_a_task_that_fails_after_its_approval_releases_nothing(airflow, fail):
+    run = Asking(airflow, lambda: pay(task.approval(task_id="review")(lambda: [{"id": 1}])()))
+    fail(run)
+    assert (run.state("review"), run.read_effects()) == ("failed", [("ada", False, "cancelled")])
+    assert run.call("rita", "DELETE", run.path).is_success
+    assert run.read_effects() == [("ada", False, "cancelled")]
+    assert "Released rows" not in export_sheets(run)
+
+
+@pytest.mark.compat
+def test_a_failure_in_a_later_run_with_the_same_id_hides_no_release(airflow):
+    run = Asking(airflow, lambda: pay(task.approval(task_id="review")(lambda: [{"id": 1}])()))
+    run.approve("ada")
+    assert run.call("rita", "DELETE", run.path).is_success
+    airflow.call("rita", "POST", run.path.removesuffix("/R"), json={"dag_run_id": "R", "logical_date": None})
+    (ti,) = airflow.schedule(run.dag_id)
+    assert airflow.execute(ti, 1)
+    assert (run.state("review"), run.read_effects()) == ("failed", [("ada", True, "approved")])
+
+
+@pytest.mark.parametrize("output", ["table", "csv", "json"])
+def test_the_audit_command_lists_decisions_that_nobody_answered(airflow, cli, output):
+    def build():
+        ApprovalOperator(task_id="review", subject="Pay?")
+        ApprovalOperator(task_id="marked", subject="Pay?")
+        ApprovalOperator(
+            task_id="overdue", subject="Pay?", defaults="Approve", response_timeout=timedelta(hours=1)
+        )
+
+    def list_tasks(*options):
+        text = cli("audit", "--dag-id", run.dag_id, "--format", output, *options).stdout
+        return [task_id for task_id in ("review", "marked", "overdue") if task_id in text]
+
+    run = Asking(airflow, build)
+    run.approve("ada")
+    assert run.mark("marked", user="admin").is_success
+    airflow.clock.shift(timedelta(hours=2))
+    airflow.advance(run.dag_id)
+    assert list_tasks() == ["review", "marked", "overdue"]
+    assert list_tasks("--answers-only") == ["review"]
+
+
 def test_an_answer_that_a_retry_has_replayed_still_counts(airflow):
     run = Asking(airflow, build_conversation)
     run.approve_and_lose_worker("ada")
     assert run.read_effects() == [("ada", True, "answered")]
+    assert "counted in attempt 2" in run.open("admin").text
     run.approve("bob")
     assert run.read_effects() == [("ada", True, "answered"), ("bob", True, "answered")]
 
@@ -119,6 +171,31 @@ def test_each_answer_stands_with_its_question(airflow, build):
     for page in pages:
         (question,) = list_earlier_questions(page)
         assert ("Account Alpha" in question, "Account Omega" in page.text) == (True, True)
+
+
+def test_a_conversation_keeps_each_question_in_the_history(airflow):
+    def build():
+        @task.asking(response_timeout=timedelta(hours=1))
+        def review():
+            ask("By default?", options=["Yes", "No"], defaults="Yes")
+            ask("By a user?", options=["Approve", "Reject"])
+            ask("By nobody?", options=["Approve", "Reject"])
+
+        review()
+
+    run = Asking(airflow, build)
+    airflow.clock.shift(timedelta(hours=2))
+    airflow.advance(run.dag_id)
+    run.approve("ada")
+    assert run.mark("review", user="admin").is_success
+    for _ in ("before", "after deleting the run"):
+        page = run.open("admin")
+        first, second = list_earlier_questions(page)
+        assert ("By default?" in first, "By a user?" in second) == (True, True)
+        assert "The timeout default chose Yes" in page.text
+        history = airflow.call("admin", "GET", f"/handoff/history?dag={run.dag_id}").text
+        assert "approved in answer to “By a user?”" in history
+        run.call("rita", "DELETE", run.path)
 
 
 def test_a_single_question_is_not_repeated(airflow):

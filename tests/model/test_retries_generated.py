@@ -30,6 +30,7 @@ def test_no_work_runs_against_a_user_in_any_shape(airflow):
     reached = sum((result.reached for result in results), Counter())
     changes = {name for names in plans.CHANGES.values() for name in names}
     assert {"work by person", "work by rule", "work by timeout", "killed", *changes} - reached.keys() == set()
+    assert reached["replaced answer"]
 
 
 @pytest.mark.full

@@ -17,9 +17,12 @@ from dev import history
 from dev.payments import Payments, add_step, invoices, pay, review
 from dev.plans import format_plan, record_statements
 from sqlalchemy import update
+from tests.model.reviews import Review
 from tests.model.run import Forms, Run
 from tests.model.scenarios import CALLBACK, RESULT_QUORUM, Scenario
+from tests.model.test_complete_record import RETRY, Asking, build_retried_operator
 
+from airflow_handoff._store import history as history_store
 from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalSummaryOperator
 
@@ -123,6 +126,34 @@ def test_callbacks_and_conversations_read_only_their_run(airflow, scenario):
         run = Run(airflow, scenario)
         run.approve()
     assert run.state("pay") == "success"
+
+
+@pytest.mark.usefixtures("batch")
+def test_a_record_and_an_export_read_only_their_dag(airflow):
+    run = Asking(airflow, build_retried_operator)
+    run.approve_and_lose_worker("ada")
+    run.approve("bob")
+    paths = [
+        run.url.replace("/answer", "/record"),
+        f"/handoff/v1/audit?dag_id={run.dag_id}&full=true&rows=true",
+    ]
+    for _ in ("before", "after deleting the run"):
+        with assert_no_scans():
+            responses = [airflow.call("admin", "GET", path).raise_for_status() for path in paths]
+        assert "Alpha" in responses[0].text
+        run.call("rita", "DELETE", run.path)
+
+
+@pytest.mark.usefixtures("batch")
+def test_a_timeout_after_a_retry_reads_only_its_dag(airflow):
+    with assert_no_scans():
+        run = Review(airflow, "A", on_timeout="auto_approve", response_timeout=timedelta(hours=1), **RETRY)
+        airflow.clock.shift(timedelta(hours=2))
+        assert airflow.advance(run.dag_id, kill_after=1)
+        airflow.clock.shift(timedelta(hours=2))
+        airflow.advance(run.dag_id)
+        history_store.has_entries_without_dag()
+    assert run.paid == ["A"]
 
 
 @pytest.mark.usefixtures("batch")

@@ -14,7 +14,6 @@ from collections import Counter
 from decimal import Context, Decimal
 from itertools import groupby
 
-from airflow import __version__ as airflow_version
 from airflow.models import Log
 from airflow.utils.session import create_session
 from pydantic import BaseModel, computed_field
@@ -27,8 +26,6 @@ from airflow_handoff.decorators import Question
 SHAPES = ("table", "models", "list", "fixed")
 USERS = ("ada", "bob", "cleo", "dan")
 _EXACT = Context(prec=200)
-#: Airflow 3.1 does not log how an attempt ended, so there the export knows only of crashes that are retried.
-LOGS_ATTEMPTS = not airflow_version.startswith("3.1.")
 
 
 class Line(BaseModel):
@@ -54,6 +51,11 @@ class Ledger:
         self.rows = self._new_rows()
         #: The approver, row and new amount or action of every change in an accepted approval.
         self.changes = []
+        #: The user and option of every accepted answer, and the positions of those that took effect.
+        self.answers, self.effective = [], set()
+        #: The positions of the answers to a request that was rejected and then failed. Either stops the work.
+        self.undetermined = set()
+        self.cleared_count = 0
         #: Who made each of the current exclusions.
         self.excluders = {}
         self.steps = [f"seed {seed}: {self.shape}, quorum {self.quorum}"]
@@ -130,6 +132,8 @@ class Ledger:
         body = {"options": [option], "data": form if change else {}}
         response = self.airflow.call(user, "POST", f"{self.run.api}/answer/review", json=body)
         self.steps.append(f"{user}: {option} {change} -> {response.status_code}")
+        if response.is_success:
+            self.answers.append((user, option))
         if response.is_success and change:
             self.changes.append((user, *change))
             self.reached["correction"] += 1
@@ -155,17 +159,25 @@ class Ledger:
     def _resume(self):
         known = len(self.run.paid)
         self.airflow.advance(self.run.dag_id)
+        self._note_effective_answers()
         if len(self.run.paid) > known and self.shape in ("table", "models"):
             for one in self.run.xcom("excluded"):
                 assert one["by"] == self.excluders[one["key"]], self.report("wrong excluder")
+
+    def _note_effective_answers(self):
+        """A task that has succeeded lists the votes that decided. Each is its user's latest answer."""
+        if self.run.state("review") == "failed" and self.answers[-1][1] == "Reject":
+            self.undetermined |= set(range(self.cleared_count, len(self.answers)))
+        if self.run.state("review") != "success":
+            return
+        last_positions = {user: position for position, (user, _) in enumerate(self.answers)}
+        self.effective |= {last_positions[vote["respondent"]["name"]] for vote in self.run.xcom("votes")}
 
     def _crash(self):
         # The worker dies after a number of API calls, or as soon as it has recorded the outcome.
         calls = self.random.choice((1, self.random.randrange(2, 16), None, None))
         known = self._outcomes()
         for ti in self.airflow.schedule(self.run.dag_id):
-            if not LOGS_ATTEMPTS and ti.try_number > ti.max_tries:
-                continue
             is_killed = self.airflow.execute(ti, calls, kill_if=lambda: self._outcomes() > known)
             self.steps.append(f"worker killed after {calls or 'the outcome'}: {is_killed}")
             self.reached["crash"] += is_killed
@@ -187,6 +199,7 @@ class Ledger:
 
     def _clear(self):
         self.steps.append("clear")
+        self.cleared_count = len(self.answers)
         if self.random.random() < 0.5:
             self.rows = self._new_rows()
         assert self.run.clear("review", include_downstream=True).is_success
@@ -216,6 +229,7 @@ class Ledger:
                 f"rows in {where}"
             )
         self._check_authors(decisions, sheets)
+        self._check_counted(decisions)
         self._check_totals(sheets)
         self.reached["release"] += len(in_api)
 
@@ -251,6 +265,17 @@ class Ledger:
         assert Counter(map(_change_of, in_sheet)) == Counter(expected), self.report("changes in workbook")
         calculated = [row for row in records(sheets["Changes"]) if row["Column"] == "twice"]
         assert not any("Approver" in row for row in calculated if row["Change"] in ("changed", "calculated"))
+
+    def _check_counted(self, decisions):
+        answers = [one for one in decisions if one["decision"] == "answer"]
+        assert [one["who"] for one in answers] == [user for user, _ in self.answers], self.report("answers")
+        for position, one in enumerate(answers):
+            if one["outcome"] != "pending" and position not in self.undetermined:
+                took_effect = position in self.effective
+                assert one["counted"] == took_effect, self.report(
+                    f"answer {position} is {one['counted']}, {one['outcome']}"
+                )
+                self.reached["counted" if took_effect else "void"] += 1
 
     def _check_totals(self, sheets):
         about = dict(sheets["About"])

@@ -45,6 +45,8 @@ class History:
         self.timed_out_items = set()
         self.opened_overdue = {}
         self.checked_work = 0
+        #: Each piece of work that a user has caused, and each answer whose question a retry has replaced.
+        self.chosen_work, self.replaced_answers = [], []
 
     def start(self):
         """Trigger the run, and let it open its request."""
@@ -63,6 +65,7 @@ class History:
         for step in _FINAL_STEPS:
             if self.is_pending():
                 self.take_step(step)
+        self.check_export()
 
     def take_step(self, step):
         """Let something happen, change the world, and run the tasks."""
@@ -219,6 +222,9 @@ class History:
             try_number=self.read_task().try_number,
         )
         self.log.append(f"  {self.shown}")
+        self.replaced_answers += [
+            one for one in self.responses if one.is_replaced_by(self.shown, self.clears)
+        ]
         item = self.shown.item
         if not is_same_attempt or (previous.item, previous.round) != (item, self.shown.round):
             self.opened_overdue[item] = self.is_overdue()
@@ -254,10 +260,34 @@ class History:
             self.log.append(f"  {work}")
             self.reached[f"work by {cause}"] += 1
             oracle.check_work(work, self.responses)
+            if cause == "person":
+                self.chosen_work.append(work)
             if cause == "person" and (draft := self.world.released_draft):
                 approved = [one.shown.drafts[-1] for one in self.responses if one.option == "Approve"]
                 require(draft in approved, "another draft released", draft)
         self.checked_work = len(self.world.work)
+
+    def check_export(self):
+        """An answer that has caused work is counted, and one that a retry has replaced is not."""
+        query = {"dag_id": self.dag_id, "full": True, "limit": 1000}
+        entries = self.call("admin", "GET", "/handoff/v1/audit", params=query)["entries"]
+        exported = [entry for entry in entries if entry["decision"] == "answer"]
+        answers = [one for one in self.responses if one.kind == "answer"]
+        require(
+            [entry["who"] for entry in exported] == [one.user for one in answers], "answers missing", exported
+        )
+        counted = [one for one, entry in zip(answers, exported, strict=True) if entry["counted"]]
+        for work in self.chosen_work:
+            causes = [one for one in counted if (one.shown.item, one.clears) == (work.item, work.clears)]
+            require(work.option in [one.option for one in causes], "effective answer not counted", work)
+        for answer in counted:
+            has_work = any(
+                (work.item, work.clears) == (answer.shown.item, answer.clears) for work in self.chosen_work
+            )
+            is_replaced = any(one is answer for one in self.replaced_answers)
+            is_paid_call = self.plan.shape == "ask" and has_work
+            require(not is_replaced or is_paid_call, "void answer counted", answer)
+        self.reached["replaced answer"] += bool(self.replaced_answers)
 
     def find_cause(self, item):
         """Return what has decided, as the Dag's author can read it."""

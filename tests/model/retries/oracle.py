@@ -65,6 +65,11 @@ class Response:
             return True
         return self.amount not in (self.shown.amount, amount)
 
+    def is_replaced_by(self, shown, clears):
+        """Return whether a retry shows another text in the place of the one that this answered."""
+        is_same_place = (self.clears, self.shown.item, self.shown.round) == (clears, shown.item, shown.round)
+        return is_same_place and shown.try_number > self.shown.try_number and shown.text != self.shown.text
+
     @property
     def ends_round(self):
         """Whether it was the last rejection that was needed."""

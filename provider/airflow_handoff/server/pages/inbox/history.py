@@ -37,6 +37,8 @@ from airflow_handoff.server.pages.request.timeline import (
     TimelineEntry,
     convert_log_entry,
     describe_logged_action,
+    list_earlier_timeouts,
+    sort_by_time,
 )
 from airflow_handoff.server.pages.task_facts import describe_task_result
 from airflow_handoff.server.services.audit import (
@@ -203,11 +205,14 @@ def _iter_notes(recorded: RecordedRequest, status: Status, names: DisplayNames) 
     is_timed_out = recorded.outcome is not None and recorded.outcome.timedout
     is_decided = status.kind != "closed" and not is_timed_out
     options = {tuple(entry.details.chosen_options or ()) for entry in answers}
-    if answers and (uncounted_ids or len(options) > 1 or not is_decided):
+    earlier_ids = questions.find_answers_to_earlier_questions(recorded.entries)
+    if answers and (uncounted_ids or earlier_ids or len(options) > 1 or not is_decided):
         revised_ids = find_revised_rejections(recorded.entries)
         descriptions = []
         for entry in answers:
             description = f"{names[entry.owner or '']} {convert_log_entry(entry).describe_action(names)}"
+            if entry.id in earlier_ids - revised_ids and entry.details.question:
+                description += f" in answer to “{entry.details.question.subject}”"
             if entry.id in uncounted_ids and entry.id not in revised_ids:
                 description += f" ({NOT_COUNTED})"
             descriptions.append(description)
@@ -241,6 +246,8 @@ def _build_record_details(
     ]
     snapshot = snapshots.get_entry_snapshot(callbacks[-1]) if callbacks else recorded.question
     question = snapshots.load_full_snapshot(recorded.task_key, snapshot or entries.Snapshot(subject=""))
+    timeline = list(_iter_timeline_entries(recorded, restricted_user, formats))
+    timeline += list_earlier_timeouts(recorded.entries, formats)
     return {
         "id": recorded.ti_id,
         "try_numbers": sorted({entry.try_number for entry in recorded.entries if entry.try_number}),
@@ -248,7 +255,7 @@ def _build_record_details(
         "form": render_markdown(snapshots.render_values_as_markdown(question, formats), limit=None),
         "has_lone_text": snapshots.get_lone_text(question) is not None,
         "truncated": question.truncated or snapshots.is_truncated(question),
-        "timeline": list(_iter_timeline_entries(recorded, restricted_user, formats)),
+        "timeline": sort_by_time(timeline),
         "files": list(_iter_file_links(recorded, question, record or recorded.task_key, reader)),
     }
 

@@ -19,7 +19,7 @@ class EarlierQuestion(NamedTuple):
 
 
 def describe_question(
-    answer: entries.Answer, formats: Formats, *, shows_input: bool
+    answer: entries.Decision, formats: Formats, *, shows_input: bool
 ) -> EarlierQuestion | None:
     """Describe the question of an answer.
 

@@ -195,6 +195,8 @@ def build_answer_timeline(
         entries += _list_escalations(request, outcome)
         entries += _list_task_endings(request, log_entries)
         entries += _list_unsaved_answers(all_entries, annotator.current_attempt_ids)
+    if is_complete and user is not None:
+        entries += list_earlier_timeouts(log_entries, formats)
     question_number = request.question_number if request.is_pending and request.state else None
     earlier_ids = questions.find_answers_to_earlier_questions(log_entries, question_number)
     withheld_message = None
@@ -218,7 +220,7 @@ def build_answer_timeline(
             continue
         notes = [*entry.notes, *annotator.list_notes(log_entry, match)]
         entries.append(replace(entry, notes=notes, is_void=annotator.is_void(log_entry, match)))
-    return _sort_by_time([*entries, *visible_answers]), withheld_message
+    return sort_by_time([*entries, *visible_answers]), withheld_message
 
 
 def _list_reminders(request: StoredRequest, outcome: Outcome) -> list[TimelineEntry]:
@@ -254,16 +256,29 @@ def _list_escalations(request: StoredRequest, outcome: Outcome) -> list[Timeline
 def _list_task_endings(request: StoredRequest, log_entries: Sequence[AnyLogEntry]) -> list[TimelineEntry]:
     """Return the endings that no user has caused. Airflow's defaults are listed with the answers."""
     row = request.record.row
+    earlier_timeouts = questions.find_earlier_timeouts(log_entries)
     entries = []
     for log_entry in audit_log.filter_by_kind(log_entries, kinds.Outcome):
         details = log_entry.details
-        if details.ti_id != request.record.ti_id:
+        if details.ti_id != request.record.ti_id or log_entry in earlier_timeouts:
             continue
         if details.timedout and not (row and row.responded_at):
             entries.append(TimelineEntry(log_entry.logged_at, "The request", "timed out"))
         elif details.outcome == "superseded":
             entries.append(TimelineEntry(log_entry.logged_at, "The request", "was superseded by a newer run"))
     return entries[-1:]
+
+
+def list_earlier_timeouts(log_entries: Sequence[AnyLogEntry], formats: Formats) -> list[TimelineEntry]:
+    """Return each timeout of an earlier question, with that question."""
+    entries = []
+    for log_entry in questions.find_earlier_timeouts(log_entries):
+        entry = TimelineEntry(log_entry.logged_at, "The request", "timed out")
+        if options := log_entry.details.chosen_options:
+            entry = replace(entry, user="The timeout default", action=describe_choice(options))
+        question = describe_question(log_entry.details, formats, shows_input=False)
+        entries.append(replace(entry, question=question))
+    return entries
 
 
 def _list_unsaved_answers(log_entries: Sequence[AnyLogEntry], attempt_ids: set[str]) -> list[TimelineEntry]:
@@ -345,11 +360,21 @@ class _AnswerAnnotator:
         if notes:
             return [*notes, f"attempt {log_entry.try_number}"]
         notes.append(f"attempt {log_entry.try_number}")
-        if match or self._is_in_own_outcome(log_entry):
+        if match or self._is_in_own_outcome(log_entry) or self._is_replayed(log_entry):
             notes.append(f"counted in attempt {attempt}")
         elif self._has_asked:
             notes.append(f"asked again in attempt {attempt}")
         return notes
+
+    def _is_replayed(self, log_entry: LogEntry[kinds.Answer]) -> bool:
+        """Return whether this attempt has reused the answer to an earlier call of ``ask()``."""
+        answer = log_entry.details
+        call = answer.recovery
+        if call is None or not call.call_name or answer.ti_id not in self.current_attempt_ids:
+            return False
+        if self._request.is_pending and call.question_number >= self._request.question_number:
+            return False
+        return self._effects.get(log_entry.id, effects.Effect()).counted is True
 
     def _is_in_own_outcome(self, log_entry: LogEntry[kinds.Answer]) -> bool:
         """Return whether this attempt has closed with an answer. Another may have, and failed afterwards."""
@@ -431,7 +456,8 @@ def _iter_other_events(log_entries: Sequence[AnyLogEntry], user: BaseUser | None
             yield convert_log_entry(log_entry)
 
 
-def _sort_by_time(entries: list[TimelineEntry]) -> list[TimelineEntry]:
+def sort_by_time(entries: list[TimelineEntry]) -> list[TimelineEntry]:
+    """Return the entries from the oldest to the newest."""
     return sorted(entries, key=lambda entry: entry.at or datetime.now(timezone.utc))
 
 

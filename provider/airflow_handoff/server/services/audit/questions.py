@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from airflow_handoff._schema import entries
 from airflow_handoff._store import audit_log
-from airflow_handoff._store.audit_log import AnyLogEntry
+from airflow_handoff._store.audit_log import AnyLogEntry, LogEntry
 from airflow_handoff.server.services.audit import corrected_cells, snapshots
 
 
@@ -40,6 +40,14 @@ def find_answers_to_earlier_questions(
     ):
         return earlier_ids | current_ids
     return earlier_ids
+
+
+def find_earlier_timeouts(log_entries: Sequence[AnyLogEntry]) -> list[LogEntry[entries.Outcome]]:
+    """Return the timeouts after which the task has asked again."""
+    requests = audit_log.filter_by_kind(log_entries, entries.Requested)
+    last_id = max((entry.id for entry in requests), default=0)
+    outcomes = audit_log.filter_by_kind(log_entries, entries.Outcome)
+    return [entry for entry in outcomes if entry.details.timedout and entry.id < last_id]
 
 
 def _has_other_question(later: entries.AboutRequest, answer: entries.Answer) -> bool:
