@@ -89,6 +89,11 @@ def test_moved_model_withholds_only_what_cannot_be_masked(airflow, move_model):
     other = Payments(airflow, unguarded)
     statuses = [airflow.call("bob", "GET", f"{run.path}/hitlDetails").status_code for run in (ours, other)]
     assert statuses == [503, 200]
+    for path in ("/api/v2/dags/~/dagRuns/~/hitlDetails?", "/ui/dags?has_pending_actions=true&"):
+        responses = [
+            airflow.call("bob", "GET", f"{path}dag_id_pattern={run.dag_id}") for run in (ours, other)
+        ]
+        assert [response.status_code for response in responses] == [503, 200]
 
 
 def test_dag_with_approvals_runs_without_its_guards_after_a_model_has_moved(airflow, move_model, configure):

@@ -2,8 +2,13 @@
 
 from __future__ import annotations
 
+import itertools
+import json
+from urllib.parse import quote
+
 import pytest
-from airflow.sdk import Param
+from airflow.sdk import BaseHook, Param
+from airflow.sdk._shared.secrets_masker import redact
 from airflow.sdk.log import mask_secret
 from tests.model.reviews import Review
 from tests.model.roles import add_user
@@ -13,8 +18,16 @@ from tests.model.test_complete_record import RETRY, Asking
 
 from airflow_handoff.compat.versions import HAS_AUDIT_LOGS_ALL, get_airflow_version
 from airflow_handoff.decorators import Question, ask, once, task
+from airflow_handoff.operators.callback import ExternalCallbackOperator
+from airflow_handoff.operators.hitl import ApprovalOperator
 
 APPROVE = {"options": ["Approve"]}
+
+
+@pytest.fixture(scope="module")
+def no_xcoms(airflow):
+    """The user of that name, who may answer but not read XComs."""
+    add_user(airflow, "no_xcoms", "Approver")
 
 
 def read_everything(run, user):
@@ -25,12 +38,16 @@ def read_everything(run, user):
         f"/handoff/history?dag={run.dag_id}",
         f"/handoff/v1/audit?dag_id={run.dag_id}&full=true",
         f"/handoff/v1/requests?dag_id={run.dag_id}",
+        f"/handoff/v1/pending?dag_id={run.dag_id}",
+        f"/handoff/v1/inbox?dag_id={run.dag_id}",
         f"{run.api}/requests/review",
+        f"{run.api}/requests/review?try=1",
         run.api,
         f"{instance}/-1/hitlDetails",
         f"{instance}/-1/hitlDetails/tries/1",
         f"{instance}/state-store",
         f"/api/v2/dags/{run.dag_id}/dagRuns/~/hitlDetails",
+        f"/ui/dags?has_pending_actions=true&dag_ids={run.dag_id}",
     ]
     return {url: run.airflow.call(user, "GET", url).text for url in urls}
 
@@ -80,9 +97,8 @@ def test_a_corrected_host_arrives_with_the_real_password(airflow):
 
 
 @pytest.mark.skipif(get_airflow_version() < (3, 3), reason="There is no task state store")
+@pytest.mark.usefixtures("no_xcoms")
 def test_a_role_without_xcoms_reads_no_secret(airflow):
-    add_user(airflow, "no_xcoms", "Approver")
-
     def build():
         @task.asking(assigned_users=["ada"])
         def review():
@@ -97,6 +113,99 @@ def test_a_role_without_xcoms_reads_no_secret(airflow):
     run.approve("ada", code="typed-4711")
     assert find_text(run, "admin", "typed-4711")
     assert find_text(run, "no_xcoms", "typed-4711") == []
+
+
+@pytest.mark.versioned
+@pytest.mark.usefixtures("no_xcoms")
+def test_a_role_without_xcoms_reads_no_password_of_a_vote(airflow):
+    form = {"code": Param("", type="string", format="password")}
+    run = Review(airflow, "Pay", params=form, assigned_users=["ada", "bob"], required_approvals=2)
+    run.approve("ada", code="typed-4711")
+    assert {"/ui/dags", "/handoff/v1/pending"} < {
+        url.split("?")[0] for url in find_text(run, "admin", "typed-4711")
+    }
+    assert find_text(run, "no_xcoms", "typed-4711") == []
+
+
+@pytest.fixture
+def connection(monkeypatch):
+    """The connection ``db``, whose URI has the password percent-encoded."""
+    fields = {"conn_type": "http", "host": "db", "login": "etl", "password": "Zq7XW p@ss/\u00e9"}
+    monkeypatch.setenv("AIRFLOW_CONN_DB", json.dumps(fields))
+
+
+@pytest.mark.versioned
+@pytest.mark.usefixtures("connection")
+@pytest.mark.usefixtures("no_xcoms")
+def test_a_secret_that_once_has_read_stays_masked(airflow):
+    def read_connection():
+        found = BaseHook.get_connection("db")
+        return {"uris": [found.get_uri()], "password": found.password}
+
+    def build():
+        @task.asking(**RETRY)
+        def review():
+            loaded = once("load", read_connection)
+            for _ in range(3):
+                ask(f"Use {loaded['uris'][0]}?", body=f"It is {loaded['password']}", options=["Approve"])
+            return loaded["password"]
+
+        review()
+
+    run = Asking(airflow, build)
+    for answer in (run.approve, run.approve_and_lose_worker):
+        answer("ada")
+        assert find_text(run, "no_xcoms", "etl:***@db")
+        assert find_text(run, "no_xcoms", "Zq7XW") == []
+    run.approve("ada")
+    assert run.xcom("return_value") == "Zq7XW p@ss/\u00e9"
+
+
+@pytest.mark.usefixtures("connection")
+def test_the_error_for_a_changed_question_has_no_secret(airflow, caplog):
+    numbers = itertools.count()
+
+    def build():
+        @task.asking
+        def review():
+            ask(
+                f"{next(numbers)}: {BaseHook.get_connection('db').get_uri()}", name="use", options=["Approve"]
+            )
+
+        review()
+
+    run = Asking(airflow, build)
+    run.approve("ada")
+    run.approve("ada")
+    assert "etl:***@db" in str(airflow.last_error)
+    assert "Zq7XW" not in f"{airflow.last_error} {caplog.text}"
+    assert run.read_effects() == [("ada", False, "cancelled")] * 2
+
+
+@pytest.mark.usefixtures("connection")
+def test_the_error_for_a_fatal_payload_has_no_secret(airflow):
+    run = Asking(
+        airflow, lambda: ExternalCallbackOperator(task_id="review", subject="{{ conn.db.password }}")
+    )
+    payload = ["bad Zq7XW p@ss/\u00e9", quote("Zq7XW p@ss/\u00e9", safe="")]
+    run.call(
+        "admin", "POST", f"{run.api}/callbacks/review", status="fatal", payload=payload
+    ).raise_for_status()
+    assert str(airflow.last_error).endswith('["bad ***", "***"]')
+
+
+@pytest.mark.usefixtures("connection")
+def test_airflow_can_mask_an_encoded_secret_in_the_rendered_fields(airflow):
+    shown = []
+
+    def note_body(context):
+        shown.append(redact(context["task"].body))
+
+    body = "Use {{ conn.db.get_uri() }}"
+    Asking(
+        airflow, lambda: ApprovalOperator(task_id="review", subject="Go?", body=body, pre_execute=note_body)
+    )
+    assert shown == ["Use http://etl:***@db"]
 
 
 @pytest.mark.skipif(not HAS_AUDIT_LOGS_ALL, reason="Airflow has no global audit permission")

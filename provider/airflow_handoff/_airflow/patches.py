@@ -19,6 +19,7 @@ from airflow_handoff.compat.versions import (
     HAS_REGIONS,
     HAS_RESCHEDULE_FOR_ALL_TASKS,
     HAS_SDK_SERDE,
+    HAS_STATE_ENTRIES,
 )
 
 _SERDE_MODULE = "airflow.sdk.serde" if HAS_SDK_SERDE else "airflow.serialization.serde"
@@ -134,8 +135,8 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         Patch(
             "secret-values",
             ("server.middleware.secret_values",),
-            "Reads the responses with HITL details or the task state store. If one has a secret, the request "
-            "is authenticated twice.",
+            "Reads the responses with HITL details, which include the list of Dags with pending actions, or "
+            "with the task state store. If one has a secret, the request is authenticated twice.",
             "Masks once() results and typed passwords for a user who may not read the Dag's XComs.",
             routes=(f"GET {REQUEST}",),
             reach="shared",
@@ -159,6 +160,17 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
                 "airflow.callbacks.callback_requests:TaskCallbackRequest",
                 "airflow.callbacks.callback_requests:EmailNotificationRequest",
             ),
+            reach="shared",
+        ),
+        Patch(
+            "failure-entries",
+            ("server.middleware.failures",),
+            "Reads the state in `PATCH /execution/task-instances/.../state`. After a failure, it reads the "
+            "task instance.",
+            "Logs the failure of a Handoff task, so that the export does not list its rows as released.",
+            versions="3.1",
+            is_applicable=lambda: not HAS_STATE_ENTRIES,
+            routes=("PATCH /execution/task-instances/{task_instance_id}/state",),
             reach="shared",
         ),
         Patch(

@@ -39,6 +39,13 @@ class Masker:
         """Return a copy of *value* with its secrets masked."""
         return self._mask_part(value, sensitive_names=(), depth=0)
 
+    def find_secrets(self, text: str) -> list[str]:
+        """Return the known secrets in *text*, as it spells them."""
+        shown_text = self.mask_value(text)
+        if shown_text == text or MASK not in shown_text:
+            return []
+        return list(filter(None, find_masked_parts(text, shown_text)))
+
     def _is_sensitive(self, name: Any) -> bool:
         return name not in self._not_secret and self._redact({name: "x"})[name] != "x"
 

@@ -56,6 +56,14 @@ def mask_in_logs(text: str) -> None:
     mask_secret(text)
 
 
+def mask_encoded_secrets_in_logs(text: str) -> None:
+    """Add the spellings of known secrets in *text* to Airflow's masker, which does not decode them."""
+    if "%" in text:
+        for secret in build_task_masker().find_secrets(text):
+            if "%" in secret:
+                mask_in_logs(secret)
+
+
 def build_server_masker(not_secret: Collection[str] = ()) -> Masker:
     """Return a masker that knows the API server's secrets, which are separate from the task SDK's."""
     from airflow._shared.secrets_masker import redact

@@ -63,7 +63,8 @@ class CallbackFailed(HandoffError, AirflowFailException):
     """
 
     def __init__(self, key: str, payload: Any) -> None:
-        super().__init__(f"The callback {key!r} reported a fatal result: {json.dumps(payload)[:1000]}")
+        shown_payload = json.dumps(secrets.redact_in_task(payload))
+        super().__init__(f"The callback {key!r} reported a fatal result: {shown_payload[:1000]}")
         self.key = key
         self.payload = payload
 

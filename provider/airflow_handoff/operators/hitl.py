@@ -53,6 +53,7 @@ from airflow_handoff._schema import keys
 from airflow_handoff.compat import comms, standard
 from airflow_handoff.compat.errors import AirflowProviderDeprecationWarning, DownstreamTasksSkipped
 from airflow_handoff.compat.params import list_inherited_params
+from airflow_handoff.compat.secrets import mask_encoded_secrets_in_logs
 from airflow_handoff.compat.structure import ParamsDict, add_partial_validation
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import task_rules
@@ -430,6 +431,7 @@ class HITLOperator(attributes.BaseHITLOperator):
         """Render the templates, and let notifiers and callbacks find this task in the context."""
         comms.update_context_task(context, self)
         super().render_template_fields(context, jinja_env)
+        mask_encoded_secrets_in_logs(f"{self.subject}\n{self.body}")  # Airflow stores the rendered fields.
 
     def render_template(self, content: Any, context: Context, *args: Any, **kwargs: Any) -> Any:
         """Keep literal text as it is. Native rendering would make ``"None"`` a null."""

@@ -21,10 +21,12 @@ from airflow_handoff._request.runner import RequestRunner
 from airflow_handoff._request.turns import Turns
 from airflow_handoff._results import form_secrets, hints
 from airflow_handoff._results.form_models import FilledForm
+from airflow_handoff._results.once_secrets import mask_recorded_secrets, record_secrets
 from airflow_handoff._results.once_types import restore_types
 from airflow_handoff._results.once_values import compute_result
 from airflow_handoff._results.prefilled import FormModel, list_prefilled_fields
 from airflow_handoff.compat.errors import AirflowFailException
+from airflow_handoff.compat.secrets import redact_in_task
 from airflow_handoff.compat.suspension import update_resume_kwargs
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import replay
@@ -66,9 +68,9 @@ class QuestionsChanged(HandoffError, AirflowFailException):
 
     def __init__(self, position: int, what: str) -> None:
         super().__init__(
-            f"Question {position} of this task changed after it was asked: {what} A function that "
-            "calls ask() must ask the same questions in the same order on every run. If concurrent calls "
-            "can change their order, run them in sequence or ask before you start them. "
+            f"Question {position} of this task changed after it was asked: {redact_in_task(what)} A function "
+            "that calls ask() must ask the same questions in the same order on every run. If concurrent "
+            "calls can change their order, run them in sequence or ask before you start them. "
             f"{_CHANGE_REMEDY} Clearing the task starts over, and repeats every call of once(), so check "
             "first what those have done."
         )
@@ -242,6 +244,7 @@ class Conversation:
     def _ask_changed_question(self, record: QuestionRecord, question: Question, change: str) -> NoReturn:
         """Discard the latest answer, and ask its changed question once more. Any other change fails."""
         recorded = self.answered[self.position - 1]
+        self.finish_latest = None  # The function never gets that answer.
         if self.position < len(self.answered) or not replay.may_be_same_question(recorded, record):
             self.fail(QuestionsChanged(self.position, change))
         if recorded.get("is_asked_again"):
@@ -252,9 +255,9 @@ class Conversation:
             question = replace(question, defaults=None)
         reason = _CHANGED_AFTER_ANSWER if is_from_user else _CHANGED_BEFORE_TIMEOUT
         state = self._build_checked_state(question).model_copy(update={"asked_again": reason})
-        log.warning("Asking question %d again, because %s %s", self.position, change, _CHANGE_REMEDY)
+        shown_change = redact_in_task(change)
+        log.warning("Asking question %d again, because %s %s", self.position, shown_change, _CHANGE_REMEDY)
         self.answered.pop()
-        self.finish_latest = None
         self._open_request(record, state)
 
     def fail(self, error: Exception) -> NoReturn:
@@ -275,7 +278,8 @@ class Conversation:
             if name not in self.once_results:
                 self.once_results[name] = self._compute_or_recover_result(name, function)
             self.used_once_names.add(name)
-            return restore_types(*self.once_results[name])
+            result = self.once_results[name]
+            return restore_types(result.value, mask_recorded_secrets(result))
 
     def _compute_or_recover_result(self, name: str, function: Callable[[], Any]) -> OnceResult:
         """Call the function of a ``once()``, unless an earlier attempt has stored its result."""
@@ -292,7 +296,7 @@ class Conversation:
             finally:
                 _ONCE_NAMES.reset(token)
             self._check_once_complete(once_name)
-            return value
+            return record_secrets(value)
 
         result = run_once(self.runner.context, self.operator.retries, name, compute_value)
         self._finished_once_names.add(once_name)

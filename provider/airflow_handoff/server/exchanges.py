@@ -45,6 +45,11 @@ class BufferedResponse:
         headers += [(b"content-type", b"application/json"), (b"content-length", str(len(body)).encode())]
         return BufferedResponse(status or self.status, tuple(headers), body)
 
+    async def send_to(self, send: Send) -> None:
+        """Send it to the client."""
+        await send({"type": "http.response.start", "status": self.status, "headers": list(self.headers)})
+        await send({"type": "http.response.body", "body": self.body})
+
 
 @dataclass(frozen=True)
 class Exchange:
@@ -85,10 +90,7 @@ async def transform_response(
             log.exception(
                 "Could not modify the response to %s %s; sending it unchanged", scope["method"], scope["path"]
             )
-        await send(
-            {"type": "http.response.start", "status": response.status, "headers": list(response.headers)}
-        )
-        await send({"type": "http.response.body", "body": response.body})
+        await response.send_to(send)
 
     await app(scope, receive_and_record, buffer_response(send_transformed, statuses, send))
 

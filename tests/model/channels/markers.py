@@ -22,7 +22,7 @@ MANUAL = Path(__file__).parents[3] / "docs" / "operations" / "data-protection.md
 KNOWN, PASSWORD, CORRECTABLE = KINDS = ("known secret", "password field", "correctable value")
 SHAPES = {
     "fields": {"edit": ["salary"]},
-    "private": {"edit": ["salary"], "body": "See the page."},
+    "private": {"edit": ["salary"], "body": "See the page. The key is {{ conn.bank.password }}."},
     "editable": {"edit": True},
     "table": {"row_key": "rows.name", "edit": ["rows.salary", "rows.token"]},
     "text": {},
@@ -30,6 +30,7 @@ SHAPES = {
 }
 USERS = ("ada", "bob", "cleo")
 _ROW_CHANGE = re.compile(r'<p class="row-line">.*?</p>', re.DOTALL)
+_URL = re.compile(r'(?:href|action|src)="[^"]*|/handoff/[^\s"<>]*')
 _INPUT = re.compile(r"<input[^>]*>|<textarea.*?</textarea>", re.DOTALL)
 
 
@@ -67,6 +68,9 @@ class MarkedRequest:
         password = f"pw{self.plant(PASSWORD if shape in ('editable', 'retyped') else KNOWN)}"
         self.url = f"postgres://etl:{password}@db/pay"
         tools.monkeypatch.setenv("AIRFLOW_CONN_PAYROLL", self.url)
+        # A URI has this password percent-encoded.
+        bank = {"conn_type": "http", "host": "bank", "login": "etl", "password": f"p@ss/{self.plant(KNOWN)}"}
+        tools.monkeypatch.setenv("AIRFLOW_CONN_BANK", json.dumps(bank))
         self.proposed_salary = self.salary = self.plant(CORRECTABLE)
         self.typed = {}
         self._email_count, self._slack_count = len(self.airflow.emails), len(self.airflow.slack.messages)
@@ -76,6 +80,7 @@ class MarkedRequest:
             RequestWebhook(shared="team"),
         ]
         defaults = {
+            "subject": "Pay through {{ conn.bank.get_uri() }}?",
             "params": {
                 "password": Param("", type="string", maxLength=20),
                 "pin": Param("", type="string", format="password", maxLength=20),
@@ -155,11 +160,14 @@ class MarkedRequest:
             f"{place} has a {kind} {where}"
             for place, sightings in self.sightings.items()
             for kind, where in sightings.items()
-            if kind not in shown_kinds[place]
+            if kind not in shown_kinds.get(place, ())
         ]
 
     def _search_places(self, step):
-        for place, text in (*self._read_messages(), *self._read_pages(), *self._read_records()):
+        texts = [*self._read_messages(), *self._read_pages(), *self._read_records()]
+        urls = [url for _, text in texts for url in _URL.findall(text)]
+        assert urls
+        for place, text in (*texts, ("URL", "\n".join(urls))):
             plain_text = text.replace(",", "")  # Numbers are formatted.
             for marker, kind in self.kind_by_marker.items():
                 if (position := plain_text.find(marker)) >= 0:

@@ -10,9 +10,11 @@ import importlib
 import logging
 import re
 from typing import TYPE_CHECKING, Any
+from urllib.parse import unquote_to_bytes
 
 from airflow_handoff._airflow.routes import START_CHECK_PROBE
 from airflow_handoff._schema.keys import CALLS, OPTIONS_HEADER, XCom
+from airflow_handoff.compat.versions import HAS_STATE_ENTRIES
 from airflow_handoff.server.scope import AIRFLOW_CLIENT_KEY, HIDDEN_QUERY_KEY, VALIDATED_KEY, is_link_route
 
 if TYPE_CHECKING:
@@ -29,9 +31,11 @@ log = logging.getLogger(__name__)
 
 # Must match exactly like Starlette's router, whose "$" also allows a trailing newline.
 _ANSWER_PATH = re.compile(r"/api/v2/dags/([^/]+)/dagRuns/([^/]+)/taskInstances/([^/]+)/([^/]+)/hitlDetails$")
+_DAG_LIST_PATH = re.compile(r"/ui/dags$")
 _UPSERT_PATH = re.compile(r"/execution/hitlDetails/[^/]*\Z")
 _NEW_RUN_PATH = re.compile(r"/api/v2/(dags/[^/]+/dagRuns|backfills|assets/[^/]+/materialize)$")
 _TASK_START_PATH = re.compile(r"/execution/task-instances/[^/]+/run$")
+_TASK_STATE_PATH = re.compile(r"/execution/task-instances/[^/]+/state$")
 _TASK_CHANGE_PATH = re.compile(r"/api/v2/(dags/[^/]+/|backfills)")
 _RECORD_PATH = re.compile(
     r"/api/v2/dags/([^/]+)/dagRuns/([^/]+)/taskInstances/([^/]+)/(xcomEntries|state-store)(?:/(.*))?$",
@@ -45,11 +49,13 @@ class HandoffMiddleware:
 
     * ``PATCH /api/v2/.../hitlDetails`` for a Handoff task goes to the answer service.
     * ``GET /api/v2/.../hitlDetails`` from a browser is extended; see :mod:`.airflow_ui`.
-    * Reads of those details and of the task state store are masked; see :mod:`.secret_values`.
+    * Reads of those details, also in the list of Dags, and of the task state store are masked; see
+      :mod:`.secret_values`.
     * Requests that mark, clear or delete task instances are guarded; see :mod:`.marks`.
     * So are changes to XComs and to the task state store; see :mod:`.records`.
     * ``PATCH /execution/task-instances/{ti_id}/run`` checks approvals; see :mod:`.start_check`.
       For a stub, the reply also gets its options; see :mod:`.stub_options`.
+    * ``PATCH /execution/task-instances/{ti_id}/state`` logs a failure on Airflow 3.1; see :mod:`.failures`.
     * ``GET /execution/handoff-start-check`` tells the doctor that this check is active.
     * ``POST /execution/hitlDetails/{ti_id}`` updates the stored question.
     * ``GET /execution/xcoms/...`` serves virtual XComs; see :mod:`.worker_calls`.
@@ -81,6 +87,8 @@ class HandoffMiddleware:
             await self._serve_handoff_api(scope, receive, send)
         elif "/api/v2/" in path:
             await self._route_public_api(path, scope, receive, send)
+        elif _DAG_LIST_PATH.match(path) and b"has_pending_actions" in unquote_to_bytes(scope["query_string"]):
+            await self._serve_masked(self.app, None, scope, receive, send)
         elif (
             scope.get("method") == "GET"
             and path in ("", "/")
@@ -133,6 +141,10 @@ class HandoffMiddleware:
     ) -> None:
         if secret_values := _try_import("middleware.secret_values"):
             await secret_values.serve_masked(app, dag_id, scope, receive, send)
+        elif dag_id is None and self._is_setting_enabled("guards"):
+            from airflow_handoff.server.middleware.fallback import withhold_dags_with_approvals
+
+            await withhold_dags_with_approvals(self.app, scope, receive, send)
         else:
             await self._serve_fallback(scope, receive, send)
 
@@ -182,6 +194,13 @@ class HandoffMiddleware:
             await self._transform_response(refresh.refresh_request, {201}, scope, receive, send)
         elif method == "PATCH" and _TASK_START_PATH.match(path) and self._is_setting_enabled("start_check"):
             await self._transform_response(_choose_start_transform(scope), {200}, scope, receive, send)
+        elif (
+            not HAS_STATE_ENTRIES
+            and method == "PATCH"
+            and _TASK_STATE_PATH.match(path)
+            and (failures := _try_import("middleware.failures"))
+        ):
+            await self._transform_response(failures.log_failure, {204}, scope, receive, send)
         elif (
             method == "GET"
             and path == f"/execution/{START_CHECK_PROBE}"
@@ -237,7 +256,7 @@ class HandoffMiddleware:
 
     async def _serve_own_call(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Serve a call from Handoff's endpoints, which pass on what they read."""
-        if scope["method"] == "GET" and scope["path"].endswith("/hitlDetails"):
+        if scope["method"] == "GET" and "/hitlDetails" in scope["path"]:
             await self._serve_masked(self.app, None, scope, receive, send)
         else:
             await self.app(scope, receive, send)

@@ -9,12 +9,14 @@ import contextlib
 import json
 import re
 from collections.abc import AsyncIterator
+from typing import Any
 
 from starlette.concurrency import run_in_threadpool
 from starlette.requests import Request
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from airflow_handoff.server.errors import ProblemResponse
+from airflow_handoff.server.exchanges import BufferedResponse, buffer_response
 from airflow_handoff.server.known_dags import ApprovalsUnknown, may_have_approvals
 
 FAILURE_MESSAGE = "The Handoff plugin failed. Check the API server log."
@@ -33,6 +35,27 @@ async def report_unknown_approvals(scope: Scope, receive: Receive, send: Send) -
         yield
     except ApprovalsUnknown:
         await ProblemResponse(503, FAILURE_MESSAGE)(scope, receive, send)
+
+
+async def withhold_dags_with_approvals(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> None:
+    """Run *app*, and answer with 503 instead if its response has a request of a Dag with approvals."""
+
+    async def send_unless_withheld(response: BufferedResponse) -> None:
+        dag_ids = {detail["task_instance"]["dag_id"] for detail in list_hitl_details(response.parse_json())}
+        if await run_in_threadpool(may_have_approvals, dag_ids):
+            await respond_unavailable(scope, receive, send)
+        else:
+            await response.send_to(send)
+
+    await app(scope, receive, buffer_response(send_unless_withheld, {200}, send))
+
+
+def list_hitl_details(content: dict[str, Any]) -> list[dict[str, Any]]:
+    """Return the requests in a response of Airflow that has one, a list of them, or a list of Dags."""
+    if "dags" in content:
+        return [detail for dag in content["dags"] for detail in dag["pending_actions"]]
+    details: list[dict[str, Any]] = content.get("hitl_details", [content])
+    return details
 
 
 async def block_dags_with_approvals(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> None:

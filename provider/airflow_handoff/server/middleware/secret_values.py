@@ -1,30 +1,20 @@
-"""Mask what an XCom would hold, for a user who may not read the Dag's XComs.
+"""Mask the responses of Airflow that have what an XCom would hold.
 
 Airflow shows the task state store to readers of task instances, and form values to readers of requests.
 """
 
 from __future__ import annotations
 
-import contextlib
-import functools
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from typing import Any
 
 from starlette.concurrency import run_in_threadpool
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from airflow_handoff._airflow import apiserver
-from airflow_handoff._schema import keys
-from airflow_handoff._store import records
-from airflow_handoff.compat.masking import MASK
-from airflow_handoff.compat.secrets import redact_on_server
-from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.hitl import PATCH_FIELDS
-from airflow_handoff.hitl.masking import mask_passwords
 from airflow_handoff.server.exchanges import BufferedResponse, buffer_response
+from airflow_handoff.server.middleware.fallback import list_hitl_details
 from airflow_handoff.server.middleware.guarded_call import GuardedCall
-from airflow_handoff.server.services.answers.shown_question import parse_task_key
-from airflow_handoff.server.services.request import is_handled_by_handoff
+from airflow_handoff.server.services.secret_values import Reader
 
 
 async def serve_masked(app: ASGIApp, dag_id: str | None, scope: Scope, receive: Receive, send: Send) -> None:
@@ -32,15 +22,17 @@ async def serve_masked(app: ASGIApp, dag_id: str | None, scope: Scope, receive: 
 
     :param dag_id: The Dag whose task state store is read, or ``None`` for HITL details.
     """
-    reader = _Reader(GuardedCall(scope))
+    call = GuardedCall(scope)
+    reader = Reader(lambda: call.user)
+
+    def mask(content: dict[str, Any]) -> bool:
+        if dag_id is None:
+            return reader.mask_hitl_details(list_hitl_details(content))
+        return reader.mask_results(dag_id, content)
 
     async def send_masked(response: BufferedResponse) -> None:
-        mask = reader.mask_hitl_details if dag_id is None else functools.partial(reader.mask_results, dag_id)
         response = await run_in_threadpool(_mask_response, response, mask)
-        await send(
-            {"type": "http.response.start", "status": response.status, "headers": list(response.headers)}
-        )
-        await send({"type": "http.response.body", "body": response.body})
+        await response.send_to(send)
 
     await app(scope, receive, buffer_response(send_masked, {200}, send))
 
@@ -48,78 +40,3 @@ async def serve_masked(app: ASGIApp, dag_id: str | None, scope: Scope, receive: 
 def _mask_response(response: BufferedResponse, mask: Callable[[Any], bool]) -> BufferedResponse:
     content = response.parse_json()
     return response.copy_with_json(content) if isinstance(content, dict) and mask(content) else response
-
-
-class _Reader:
-    """The user of one call. Each method changes the content in place, and returns whether it did."""
-
-    def __init__(self, call: GuardedCall) -> None:
-        self._call = call
-        self._may_access = functools.cache(self._check_access)
-
-    def _check_access(self, method: apiserver.Method, entity: apiserver.Entity, dag_id: str) -> bool:
-        user = self._call.user
-        return user is not None and apiserver.may_access(user, method, entity, dag_id)
-
-    def mask_results(self, dag_id: str, content: dict[str, Any]) -> bool:
-        entries = content.get("task_state_store", [content])
-        results = [entry for entry in entries if entry.get("key", "").startswith(keys.ONCE_RESULT)]
-        if not results or self._may_access("GET", "XCOM", dag_id):
-            return False
-        for entry in results:
-            entry["value"] = MASK
-        return True
-
-    def mask_hitl_details(self, content: dict[str, Any]) -> bool:
-        changes = {}
-        for index, detail in enumerate(details := content.get("hitl_details", [content])):
-            task_key = parse_task_key(detail)
-            masked = _mask_form(detail)
-            has_secret = any(value != (detail.get(name) or {}) for name, value in masked.items())
-            if task_key and has_secret and not self._may_access("GET", "XCOM", task_key.dag_id):
-                if self._may_answer(detail, task_key.dag_id):
-                    del masked["params"]
-                changes[index] = (task_key, masked)
-        if not changes:
-            return False
-        other_tasks = set()
-        for record in records.read_requests([task_key for task_key, _ in changes.values()]):
-            with contextlib.suppress(HandoffError):
-                if not is_handled_by_handoff(record):
-                    other_tasks.add(record.task_key)
-        for index, (task_key, masked) in changes.items():
-            if task_key not in other_tasks:
-                details[index].update(masked)
-        return True
-
-    def _may_answer(self, detail: Mapping[str, Any], dag_id: str) -> bool:
-        user = self._call.user
-        if user is None or detail.get("response_received"):
-            return False
-        assignee_ids = [assignee["id"] for assignee in detail.get("assigned_users") or ()]
-        is_assigned = not assignee_ids or str(user.get_id()) in assignee_ids
-        return is_assigned and self._may_access("PUT", "HITL_DETAIL", dag_id)
-
-
-def _mask_form(detail: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the form of a HITL detail and its answer, with their password fields masked."""
-    params = detail.get("params") or {}
-
-    def mask(name: str, value: Any) -> Any:
-        if name in PATCH_FIELDS or value in (None, ""):
-            return value
-        param = params.get(name)
-        schema = param.get("schema") or {} if isinstance(param, Mapping) else {}
-        return redact_on_server({name: mask_passwords(value, schema)})[name]
-
-    return {
-        "params": {
-            name: {**param, "value": mask(name, param["value"])}
-            if isinstance(param, Mapping) and "value" in param
-            else mask(name, param)
-            for name, param in params.items()
-        },
-        "params_input": {
-            name: mask(name, value) for name, value in (detail.get("params_input") or {}).items()
-        },
-    }

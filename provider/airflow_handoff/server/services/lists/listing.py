@@ -49,6 +49,7 @@ from airflow_handoff.server.services.lists.inbox import list_requests as list_in
 from airflow_handoff.server.services.obstacles import find_obstacles
 from airflow_handoff.server.services.outlook import Outlook
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest, is_handled_by_handoff
+from airflow_handoff.server.services.secret_values import Reader
 from airflow_handoff.server.services.users.access import Access, ListViewer, Viewer
 from airflow_handoff.server.services.users.availability import Availability
 from airflow_handoff.server.services.users.identity import require_session
@@ -159,7 +160,7 @@ def render_inbox_page(user: BaseUser, query: InboxQuery) -> bytes:
     viewer = ListViewer(user)
     listed_dags = {request.record.dag_id for request in page.requests}
     viewer.assume_permission(filter_permitted_dags(user, listed_dags, ANSWER_PERMISSION))
-    return _serialize_page(page.requests, viewer, cursor)
+    return _serialize_page(page.requests, user, viewer, cursor)
 
 
 def render_pending_page(user: BaseUser, query: PendingQuery) -> bytes:
@@ -183,24 +184,34 @@ def render_pending_page(user: BaseUser, query: PendingQuery) -> bytes:
     if len(dags_by_attempt) == query.limit:
         next_cursor = list(dags_by_attempt)[-1]
     return _serialize_page(
-        map(StoredRequest.from_record_ignoring_errors, request_records), viewer, next_cursor
+        map(StoredRequest.from_record_ignoring_errors, request_records), user, viewer, next_cursor
     )
 
 
-def _serialize_page(requests: Iterable[StoredRequest], viewer: Viewer, cursor: str | None) -> bytes:
+def _serialize_page(
+    requests: Iterable[StoredRequest], user: BaseUser, viewer: Viewer, cursor: str | None
+) -> bytes:
     pending_requests = (request for request in requests if request.is_pending)
     lookups = _Lookups(viewer)
+    reader = Reader(lambda: user)
     items = []
     while batch := list(islice(pending_requests, _DESCRIBED_AT_ONCE)):
         lookups.load_assignees(batch)
-        for request, description in zip(batch, read_descriptions(batch), strict=True):
-            detail = _build_hitl_detail(request.record)
+        details = [_build_hitl_detail(request.record) for request in batch]
+        reader.mask_hitl_details([detail for detail in details if _needs_masking(detail, reader)])
+        for request, detail, description in zip(batch, details, read_descriptions(batch), strict=True):
             detail |= _build_handoff_fields(request.copy_with_vote_counted(), lookups)
             detail["obstacles"] = find_obstacles(request, lookups.availability)
             detail["description"] = _convert_description(description)
             _upgrade_body(detail, request)
             items.append(to_json(detail, inf_nan_mode="null"))
     return b'{"hitl_details":[%b],"next_cursor":%b}' % (b",".join(items), to_json(cursor))
+
+
+def _needs_masking(detail: dict[str, Any], reader: Reader) -> bool:
+    """Return whether a form may have to be masked, which is cheaper than trying it."""
+    has_values = any(field.get("value") not in (None, "") for field in detail["params"].values())
+    return has_values and not reader.may_read_xcoms(detail["task_instance"]["dag_id"])
 
 
 def _build_hitl_detail(record: records.RequestRecord) -> dict[str, Any]:
