@@ -43,6 +43,7 @@ def read_everything(run, user):
         f"{run.api}/requests/review",
         f"{run.api}/requests/review?try=1",
         run.api,
+        instance,
         f"{instance}/-1/hitlDetails",
         f"{instance}/-1/hitlDetails/tries/1",
         f"{instance}/state-store",
@@ -115,7 +116,7 @@ def test_a_role_without_xcoms_reads_no_secret(airflow):
     assert find_text(run, "no_xcoms", "typed-4711") == []
 
 
-@pytest.mark.versioned
+@pytest.mark.compat
 @pytest.mark.usefixtures("no_xcoms")
 def test_a_role_without_xcoms_reads_no_password_of_a_vote(airflow):
     form = {"code": Param("", type="string", format="password")}

@@ -94,11 +94,13 @@ def _build_trigger(
 ) -> BaseTrigger:
     from airflow_handoff.triggers.hitl import HITLTrigger
 
+    defaults = list(choose_row_defaults(state) or ()) or None
     return HITLTrigger(
         ti_id=context["ti"].id,
         options=list(state.question.options),
-        params=dict(params),
-        defaults=list(choose_row_defaults(state) or ()) or None,
+        # Only defaults need the form, and Airflow shows these arguments to every reader of the task.
+        params=dict(params) if defaults else None,
+        defaults=defaults,
         multiple=state.question.multiple,
         timeout_datetime=state.wakes_at,
         resumed_by_server=resumed_by_server,
