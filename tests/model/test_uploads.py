@@ -128,6 +128,10 @@ def test_only_a_user_who_may_answer_now_can_upload(airflow, store):
     assert submit(used_link, "Approve", field_1=("a.pdf", PDF)).status == 410
     assert submit(used_link, "Approve", field_1=("a.pdf", PDF * 20_000)).status == 413
     assert run.post("bob", PDF, headers={"content-type": "text/plain"}).status_code == 415
+    page_url = f"{run.url.replace('answer', 'file')}&field=signed&name=a.pdf"
+    for user, headers, status in ((None, BYTES, 401), ("viewer", BYTES, 403), ("bob", {}, 415)):
+        assert airflow.call(user, "POST", page_url, content=PDF, headers=headers).status_code == status
+    assert airflow.call(None, "POST", f"{run.api}/callbacks/file", content=PDF * 20_000).status_code == 413
     page = run.open("bob")
     page.user = "rita"
     assert submit(page, "Approve", field_1=("a.pdf", PDF)).status == 403
@@ -151,6 +155,8 @@ def test_a_refused_upload_leaves_no_object(airflow, store):
     }
     for reason, (response, status) in responses.items():
         assert (response.status_code, reason in response.json()["detail"]) == (status, True), response.text
+    multipart = {"content-type": "multipart/form-data; boundary=B"}
+    assert airflow.call("ada", "POST", run.url, content=b"damaged", headers=multipart).status_code == 400
     assert store.read_all() == set()
 
     values = [run.upload("ada", b"%d" % number) for number in range(MAX_UNUSED_UPLOADS)]
@@ -230,6 +236,7 @@ def test_replacing_a_file_is_a_correction_and_the_first_approver_can_open_her_ow
 
     page = run.open("ada")
     assert "Replaced: contract.pdf" in page.text
+    assert "uploaded_to" not in page.text
     assert {airflow.call("ada", "GET", url).content for url in page.file_urls} == {PDF, OTHER_PDF}
     submit(page, "Approve")
     assert run.paid[0].signed.read_bytes() == OTHER_PDF
@@ -262,6 +269,10 @@ def test_a_retry_keeps_the_file_and_a_clear_asks_again(airflow):
     path = f"/api/v2/dags/{run.dag_id}/clearTaskInstances"
     clear = {"dry_run": False, "only_failed": False, "dag_run_id": "R", "include_downstream": True}
     assert run.call("admin", "POST", path, task_ids=["review"], **clear).status_code == 200
+    page = run.open("ada").enter("field-0", "Typed")
+    assert airflow.call("admin", "POST", path, json=clear | {"task_ids": ["review"]}).is_success
+    page = submit(page, "Approve", field_1=("late.pdf", b"late"))  # The task has not asked again yet.
+    assert (page.status in (404, 409), "Typed" in page.response.text) == (True, True)
     assert run.request()["files"] == []
     assert run.send("ada", signed=value).status_code == 400
 

@@ -50,7 +50,7 @@ def set_body_limit(scope: Scope, max_bytes: int, message: str) -> None:
 def _may_have_files(scope: Scope) -> bool:
     """Return whether the endpoint decides how large the body may be."""
     is_multipart = dict(scope["headers"]).get(b"content-type", b"").startswith(b"multipart/form-data")
-    return bool(is_multipart or scope["path"].endswith(("/uploads", "/link/file")))
+    return bool(is_multipart or scope["path"].endswith(("/uploads", "/file")))
 
 
 class RequestLimitsMiddleware:

@@ -23,7 +23,7 @@ from airflow_handoff._store import records
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff._text import decode_unpadded_base64
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.server.caller import Client, LoopIteration, User
+from airflow_handoff.server.caller import BYTES_ONLY, Client, LoopIteration, User
 from airflow_handoff.server.errors import ApiError, register_database_error_handlers
 from airflow_handoff.server.pages import failures, forms, link, out_of_office, progress, users
 from airflow_handoff.server.pages.html import (
@@ -31,7 +31,6 @@ from airflow_handoff.server.pages.html import (
     build_file_url,
     build_page_query,
     build_page_url,
-    build_upload_url,
     get_base_path,
     join_query,
     render_page,
@@ -42,6 +41,7 @@ from airflow_handoff.server.pages.localization import read_browser_formats
 from airflow_handoff.server.pages.request import changes, downloads, file_inputs, media, receipt, view
 from airflow_handoff.server.pages.unsent import browser_storage, form_input
 from airflow_handoff.server.scope import RETURN_COOKIE, is_link_route
+from airflow_handoff.server.services import uploads
 from airflow_handoff.server.services.answers import withdrawal
 from airflow_handoff.server.services.answers.answer import AnswerService
 from airflow_handoff.server.services.answers.validation import Submission
@@ -102,7 +102,6 @@ def _render_request_page(
     action = join_query(build_page_url(request, stored_request.record), position)
     formats = read_browser_formats(request)
     content["file_url"] = build_file_url(request, stored_request.record)
-    content["upload_url"] = build_upload_url(request, stored_request.record)
     page = view.build_page(
         stored_request, user, formats, action=action, mark=csrf_token, navigation=navigation, **content
     )
@@ -184,6 +183,15 @@ async def show_file(request: Request, task_key: TaskKeyParam, user: User, sha256
     return await run_in_threadpool(media.serve_attachment, stored_request, sha256, request.headers)
 
 
+@router.post("/file", dependencies=[BYTES_ONLY])
+async def upload_file(
+    request: Request, task_key: TaskKeyParam, user: User, field: str, name: str
+) -> Response:
+    """Receive a file from the script of a request's page."""
+    upload = await uploads.receive_raw_upload(request, user, task_key, field, name)
+    return JSONResponse(upload.model_dump())
+
+
 @router.post("/withdraw")
 async def send_withdrawal(request: Request, task_key: TaskKeyParam, user: User, airflow: Client) -> Response:
     """Withdraw a request from a Dag run that the user triggered."""
@@ -251,7 +259,7 @@ async def send_answer(request: Request, task_key: TaskKeyParam, user: User, airf
         forms.keep_genuine_form(request, form_data, f"user:{user.get_id()}")
         forms.verify_csrf_token(form_data, f"user:{user.get_id()}")
         stored_request = await _load_readable_request(task_key, user)
-        form_data, refusal = await file_inputs.store_files(user, stored_request, form_data, files)
+        form_data, refusal = await file_inputs.store_files(user, task_key, form_data, files)
     if refusal:
         return await run_in_threadpool(_render_with_input, request, stored_request, user, form_data, refusal)
     if "download" in form_data:

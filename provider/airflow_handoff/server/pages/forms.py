@@ -15,7 +15,7 @@ from urllib.parse import parse_qsl
 import itsdangerous
 from cryptography.fernet import Fernet, InvalidToken
 from starlette.datastructures import QueryParams, UploadFile
-from starlette.requests import Request
+from starlette.requests import ClientDisconnect, Request
 
 from airflow_handoff.hitl.question import FINAL_KEY, REJECT
 from airflow_handoff.server.errors import ApiError
@@ -71,12 +71,18 @@ async def open_form(request: Request) -> AsyncIterator[tuple[FormData, dict[str,
         yield await read_form_data(request), {}
         return
     _require_same_origin(request)
-    async with request.form(max_files=_MAX_FILES, max_fields=_MAX_FIELDS) as parts:
+    try:
+        parts = await request.form(max_files=_MAX_FILES, max_fields=_MAX_FIELDS)
+    except (ValueError, ClientDisconnect):
+        raise ApiError(400, "The form is incomplete or damaged. Send it again.") from None
+    try:
         fields = [(name, part) for name, part in parts.multi_items() if isinstance(part, str)]
         if sum(len(name) + len(text) for name, text in fields) > MAX_BODY_BYTES:
             raise ApiError(413, f"The text in a form must not exceed {MAX_BODY_BYTES} bytes.")
         files = {name: part for name, part in parts.items() if isinstance(part, UploadFile) and part.filename}
         yield _build_form_data(fields), files
+    finally:
+        await parts.close()
 
 
 def _require_same_origin(request: Request) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-from urllib.parse import quote
 
 import jinja2
 from markupsafe import Markup
@@ -73,14 +72,6 @@ def build_page_url(request: Request, record: RequestRecord) -> str:
 def build_file_url(request: Request, record: RequestRecord) -> str:
     """Return the path of a request's attachments, to which a page adds ``sha256``."""
     return f"{get_base_path(request)}/file?{build_page_query(record)}"
-
-
-def build_upload_url(request: Request, record: RequestRecord) -> str:
-    """Return the path to which a page's script sends a file, after it has added ``field`` and ``name``."""
-    dag_id, run_id, task_id = (quote(part, safe="") for part in record.task_key[:3])
-    path = f"{get_base_path(request)}/v1/dags/{dag_id}/runs/{run_id}/requests/{task_id}/uploads"
-    iteration = f"iteration={record.iteration}" if record.iteration else None
-    return join_query(f"{path}?map_index={record.map_index}", iteration)
 
 
 def build_page_query(record: RequestRecord) -> str:

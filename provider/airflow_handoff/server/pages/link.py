@@ -323,7 +323,6 @@ def _render_link_page(
         mark=forms.create_csrf_token(f"link:{link.digest}"),
         token=link.token,
         file_url=f"{get_base_path(request)}/link/file?token={file_token}",
-        upload_url=f"{get_base_path(request)}/link/file",
         multipart_action=f"{get_base_path(request)}/link?files={file_token}",
         **content,
     )
@@ -398,7 +397,7 @@ async def _process_form(
         return await run_in_threadpool(
             _render_outcome_page, request, stored_request, link, 410, form_data=form_data, error=ended_error
         )
-    form_data, refusal = await file_inputs.store_files(link.user, stored_request, form_data, files)
+    form_data, refusal = await file_inputs.store_files(link.user, stored_request.task_key, form_data, files)
     if refusal:
         return await run_in_threadpool(
             _render_link_page,

@@ -25,7 +25,6 @@ from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.unsent.form_input import build_displayed_form
 from airflow_handoff.server.services import uploads
 from airflow_handoff.server.services.answers.validation import build_outdated_error
-from airflow_handoff.server.services.request import StoredRequest
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
@@ -51,14 +50,18 @@ def explain_denial(request: Request, error: ApiError) -> None:
 
 async def store_files(
     user: BaseUser | SignedUser,
-    request: StoredRequest,
+    task_key: TaskKey,
     form_data: forms.FormData,
     files: Mapping[str, UploadFile],
 ) -> tuple[forms.FormData, ApiError | None]:
     """Return the form with the value of each file that was stored, and why another one was not."""
     if not files:
         return form_data, None
-    request = request.copy_with_vote_counted()
+    try:
+        access = await run_in_threadpool(uploads.authorize_upload, user, task_key)
+    except ApiError as error:
+        return form_data, error
+    request = access.request
     form = await run_in_threadpool(build_displayed_form, request, form_data)
     if form is None:
         return form_data, build_outdated_error(request)
@@ -67,7 +70,7 @@ async def store_files(
     for control_id, field_name in form.file_fields.items():
         if file := files.get(f"{control_id}-file"):
             try:
-                upload = await _store_file(user, request.task_key, field_name, file)
+                upload = await _store_file(user, task_key, field_name, file)
             except ApiError as error:
                 first_error = first_error or error
                 continue

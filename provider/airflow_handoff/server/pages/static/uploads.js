@@ -9,8 +9,7 @@
   function readReason({ status, responseText }) {
     if (status === 0) return "Airflow cannot be reached. Choose the file again.";
     try {
-      const { detail } = JSON.parse(responseText);
-      return status === 401 ? "Your session has expired. Reload the page, and choose the file again." : String(detail);
+      return String(JSON.parse(responseText).detail);
     } catch {
       const alert = new DOMParser().parseFromString(responseText, "text/html").querySelector("[role=alert]");
       if (alert) return alert.textContent;
@@ -34,7 +33,7 @@
     }
 
     function refuse(reason) {
-      const label = stored.value ? "Keep the earlier file" : "Continue without it";
+      const label = stored.value ? "Keep the earlier file" : "Dismiss";
       const dismiss = createButton(label, () => { reset(); picker.focus(); });
       obstacle.replaceChildren(create("span", { className: "error", role: "alert", textContent: reason }), " ", dismiss);
     }

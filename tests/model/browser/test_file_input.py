@@ -1,0 +1,52 @@
+"""The script of a file field."""
+
+# ruff: noqa: D103 - the test names state the expected behavior
+
+from __future__ import annotations
+
+from airflow.sdk import Param, task
+from tests.model.browser.tab import Tab
+from tests.model.uploading import Store, Uploading
+
+from airflow_handoff.files import UploadedFile
+
+DROP = """
+  const dataTransfer = new DataTransfer();
+  dataTransfer.items.add(new File([arguments[1]], arguments[0]));
+  document.querySelector('.upload').dispatchEvent(new DragEvent('drop', {dataTransfer, bubbles: true}))"""
+OK = "button[value=OK]"
+
+
+def test_a_file_survives_a_reload_and_is_not_sent_for_a_refused_or_unfinished_one(
+    airflow, site, browser, tmp_path, monkeypatch
+):
+    def review():
+        """Send the contract"""
+
+    Store(tmp_path, monkeypatch)
+    form = {"signed": Param(type="object", format="file", extensions=[".pdf"])}
+    run = Uploading(airflow, lambda: task.hitl_entry(form=form)(review)())
+    tab = Tab(browser, site, run.url)
+
+    def is_answer_held():
+        tab.click(OK)
+        return browser.run(
+            "return document.activeElement.matches('.obstacle') && !document.querySelector('[inert]')"
+        )
+
+    browser.run(DROP, "<b>first.pdf", "first")
+    browser.until("upload", lambda: "<b>first.pdf is ready" in browser.text())
+    tab.reload()
+    browser.until("restored file", lambda: "<b>first.pdf (5 bytes" in browser.text())
+    site.delivers_forms.clear()
+    browser.run(DROP, "second.exe", "second")
+    assert is_answer_held()
+    site.delivers_forms.set()
+    browser.until("refusal", lambda: "must end with .pdf" in browser.text())
+    assert is_answer_held()
+
+    tab.click(".obstacle button")
+    tab.submit(OK)
+    with site.lock:
+        airflow.advance(run.dag_id)
+    assert UploadedFile(**run.paid[0]["params_input"]["signed"]).read_bytes() == b"first"
