@@ -90,7 +90,7 @@ def start_s3_server() -> Iterator[S3Server]:
 def start_airflow(
     version: str,
     server: S3Server,
-    dags_folder: Path,
+    dags_folder: Path | Sequence[Path],
     dag_files: Sequence[str] = (),
     env: Mapping[str, str] | None = None,
 ) -> Iterator[Stack]:

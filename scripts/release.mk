@@ -50,7 +50,8 @@ celery: $(DEV_ENV) ## Run the journeys with CeleryExecutor
 # These tests choose their own database and executor.
 EXECUTOR_TESTS := $(wildcard tests/system/test_kubernetes*.py) tests/system/test_edge.py
 UPGRADE_TESTS := $(wildcard tests/system/test_upgrade_*.py)
-SEPARATE_TESTS := $(EXECUTOR_TESTS) $(UPGRADE_TESTS) tests/system/test_managed.py tests/system/test_s3.py
+STORE_TESTS := tests/system/test_s3.py tests/system/test_uploads.py
+SEPARATE_TESTS := $(EXECUTOR_TESTS) $(UPGRADE_TESTS) tests/system/test_managed.py $(STORE_TESTS)
 
 newest-deployments: $(ALL_ENVS) executors install-mysql
 	@$(BIN)/python $(PYTEST) -m "not shared and not older" $(SEPARATE_TESTS:%=--ignore=%) tests/system
@@ -70,8 +71,8 @@ managed: $(DEV_ENV) .venv-3.3.1-fab/ready ## Test a configuration like Amazon MW
 	@.venv-3.3.1-fab/bin/python $(PYTEST) tests/model/test_refusals.py
 	@$(BIN)/python $(PYTEST) tests/system/test_managed.py
 
-s3: $(DEV_ENV) .venv-$(OLDEST)-s3/ready .venv-$(NEWEST)-s3/ready ## Test attachments in S3, with the Amazon provider
-	@HANDOFF_VERSIONS=$(OLDEST),$(NEWEST) $(BIN)/python $(PYTEST) tests/system/test_s3.py
+s3: $(DEV_ENV) .venv-$(OLDEST)-s3/ready .venv-$(NEWEST)-s3/ready ## Test attachments and uploads in S3, with the Amazon provider
+	@HANDOFF_VERSIONS=$(OLDEST),$(NEWEST) $(BIN)/python $(PYTEST) $(STORE_TESTS)
 
 newcomer: ## Run make demo and make test in an archive, as an ordinary user, on the newest Pythons
 	@"$(PYTHON)" scripts/newcomer.py $(ARGS)
