@@ -276,6 +276,8 @@ async def send_answer(request: Request, task_key: TaskKeyParam, user: User, airf
         )
         await AnswerService.from_settings().submit_answer(task_key, submission, airflow)
     except ApiError as error:
+        if isinstance(error, form_input.ConfirmationRequired):
+            await AnswerService.from_settings().check_unconfirmed(stored_request, error.submission)
         return await run_in_threadpool(
             _render_with_input, request, await _load_readable_request(task_key, user), user, form_data, error
         )

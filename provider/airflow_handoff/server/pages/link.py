@@ -426,6 +426,8 @@ async def _process_form(
             stored_request.task_key, replace(submission, expected=expected)
         )
     except ApiError as error:
+        if isinstance(error, form_input.ConfirmationRequired):
+            await AnswerService.from_settings().check_unconfirmed(stored_request, error.submission)
         current_request = await run_in_threadpool(_load_request_for_form, link, form_data)
         return await run_in_threadpool(
             _render_link_page, request, current_request, link, error.status, form_data=form_data, error=error

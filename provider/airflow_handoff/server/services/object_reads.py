@@ -69,8 +69,8 @@ def read_back(record: RequestRecord, sha256: str, size: int, timeout: float) -> 
     except objects.StoreUnavailable as error:
         return FileCheck(problem=str(error), is_slow=isinstance(error, objects.StoreTooSlow))
     return FileCheck(
-        problem=f"It is missing in {objects.Location.from_settings()}. Give workers and API servers the "
-        "same [handoff] files_path, and check that a directory is shared between them."
+        problem=f"It is missing in {objects.Location.from_settings()}, or was changed there. Workers and API "
+        "servers need the same [handoff] files_path, and a directory must be shared between them."
     )
 
 

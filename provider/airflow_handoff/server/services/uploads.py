@@ -20,7 +20,8 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.limits import set_body_limit
 from airflow_handoff.server.services import object_reads
 from airflow_handoff.server.services.answers import own_uploads
-from airflow_handoff.server.services.answers.validation import require_pending
+from airflow_handoff.server.services.answers.answer import AnswerService
+from airflow_handoff.server.services.answers.validation import Submission, require_pending
 from airflow_handoff.server.services.request import StoredRequest, is_handled_by_handoff
 from airflow_handoff.server.services.users.access import Access, Viewer
 
@@ -81,8 +82,13 @@ async def receive_upload(
         content = await read_content(kind)
         if problem := kind.find_size_problem(len(content)):
             raise ApiError(413 if content else 400, describe_refusal(name, problem))
-        async with turns.storing:
-            return await run_in_threadpool(_store_upload, access, str(user.get_name()), name, content)
+        try:
+            async with turns.storing:
+                return await run_in_threadpool(_store_upload, access, str(user.get_name()), name, content)
+        except object_reads.StoreOutage as error:
+            submission = Submission(user, (), {field_name: name}, "upload")
+            await AnswerService.from_settings().turn_away(access.request, submission, error)
+            raise
 
 
 async def receive_raw_upload(

@@ -48,6 +48,10 @@ if TYPE_CHECKING:
 class ConfirmationRequired(ApiError):
     """Raised if the user must see the summary before the answer counts."""
 
+    def __init__(self, submission: Submission) -> None:
+        super().__init__(200, "")
+        self.submission = submission
+
 
 @dataclass
 class FormInput:
@@ -369,14 +373,15 @@ def build_submission(
         raise build_outdated_error(current_request)  # The controls belong to other fields or rows.
     if not user_input.is_valid:
         raise forms.InvalidForm(400, "The form has errors.")
-    if user_input.needs_summary and form_data.get("confirmed") != user_input.options[0]:
-        raise ConfirmationRequired(200, "")
     values = dict(user_input.values)
     if user_input.review and not user_input.rejects:
         values |= user_input.draft_result.patch.to_form_values(current_request.question.form)
     values |= read_comment_and_flag(form_data)
     expected = ShownQuestion(ti_id=form_data.get("ti_id", ""), digest=form_data.get("digest", ""))
-    return Submission(user, user_input.options, values, channel, expected)
+    submission = Submission(user, user_input.options, values, channel, expected)
+    if user_input.needs_summary and form_data.get("confirmed") != user_input.options[0]:
+        raise ConfirmationRequired(submission)
+    return submission
 
 
 def read_comment_and_flag(form_data: forms.FormData) -> dict[str, Any]:

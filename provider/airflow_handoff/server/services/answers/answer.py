@@ -190,6 +190,25 @@ class AnswerService:
             telemetry.count_refused_answer(error.code)
             raise
 
+    async def check_unconfirmed(self, request: StoredRequest, submission: Submission) -> None:
+        """Count the user as turned away if an unreadable file keeps them from confirming this answer."""
+        if request.state is None:
+            return
+        require_files = submission.attachment_check.require_attachments
+        try:
+            await run_in_threadpool(
+                require_files, request.record, request.state, submission.build_answer(request)
+            )
+        except ApiError as error:
+            await self.turn_away(request, submission, error)
+
+    async def turn_away(self, request: StoredRequest, submission: Submission, error: ApiError) -> None:
+        """Note an error that has kept a user from submitting an answer, so that no timeout overrules them."""
+        with contextlib.suppress(type(error)):
+            async with self.create_queue_place(submission) as place:
+                await place.refresh_position(request)
+                raise error
+
     async def submit_batch(
         self, submissions: Sequence[tuple[StoredRequest, Submission]]
     ) -> list[AcceptedAnswer | None]:

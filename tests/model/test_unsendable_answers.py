@@ -1,0 +1,39 @@
+"""A user whom the store keeps from sending an answer is turned away, so no timeout overrules them."""
+
+from __future__ import annotations
+
+import pytest
+from airflow.sdk import Param, task
+from tests.model.reviews import Review, link
+from tests.model.test_timeout_rule import AUTO_APPROVE, time_out
+from tests.model.uploading import Store, Uploading
+
+from airflow_handoff.decorators import Question
+
+
+@pytest.fixture
+def store(tmp_path, monkeypatch):
+    return Store(tmp_path / "store", monkeypatch)
+
+
+@pytest.mark.parametrize(("by_link", "is_down"), [(False, True), (True, True), (False, False)])
+def test_a_correction_that_cannot_be_confirmed_stops_the_timeout(airflow, store, by_link, is_down):
+    question = Question(result={"amount": 900}, attachments={"scan.pdf": b"%PDF-1.4"})
+    run = Review(airflow, question, edit=True, assigned_users=["ada"], signed_links=True, **AUTO_APPROVE)
+    page = run.open(None, link(run, "ada")) if by_link else run.open("ada")
+    store.is_down = is_down
+    summary = page.enter("field-0", "90").press("Approve")
+    assert "900 → 90" in summary.text
+    store.is_down = False
+    time_out(run)
+    assert run.paid == ([] if is_down else [{"amount": 900}])
+
+
+def test_an_upload_that_cannot_be_stored_stops_the_timeout(airflow, store):
+    params = {"signed": Param(None, type=["object", "null"], format="file")}
+    run = Uploading(airflow, task.approval(task_id="review", params=params, **AUTO_APPROVE)(lambda: "A"))
+    store.is_down = True
+    assert run.post("ada", b"%PDF-1.4").status_code == 503
+    store.is_down = False
+    time_out(run)
+    assert (run.paid, "ada" in str(airflow.last_error)) == ([], True)
