@@ -147,14 +147,14 @@ class ProjectTest(unittest.TestCase):
     def test_hidden_files_are_named_and_links_stay_within_what_is_packed(self):
         """A link does not lead into a folder that is left out."""
         subprocess.run(["git", "init", "-q", self.project], check=True, env=self.env)
-        for name in (".aws/config", "data/rates.csv", ".git/objects/a"):
+        for name in (".tool/config", "data/rates.csv", ".git/objects/a"):
             self.write(name, "")
         (self.project / "shop" / "data").symlink_to("../data")
         (self.project / "objects").symlink_to(".git/objects")
         bundle, messages = self.pack("shop")
         names = zipfile.ZipFile(io.BytesIO(bundle.read_bytes())).namelist()
         self.assertEqual(("shop/data/rates.csv" in names, "objects/a" in names), (True, False))
-        self.assertIn("hidden files: .aws/config\n", messages)
+        self.assertIn("hidden files: .tool/config\n", messages)
 
     def test_project_without_own_imports_is_one_file(self):
         """A data file that it names gets a warning."""
@@ -198,6 +198,17 @@ class ProjectTest(unittest.TestCase):
         key_header = "-----BEGIN " + "PRIVATE KEY-----"
         for name in ("service-account.json", ".kube/config", "credentials.yml", "prod.env.bak", "store.jks"):
             self.write(name, "{}")
+        for name in (
+            "secrets/db",
+            "Credentials-prod.json.bak",
+            "admin_accessKeys.csv",
+            "secrets.prod.yaml",
+            "db_password.txt",
+            ".secrets.toml",
+            ".config/gcloud/credentials.db",
+        ):
+            self.write(name, "{}")
+        self.write("sign.asc", key_header.replace("PRIVATE KEY", "PGP PRIVATE KEY BLOCK"))
         self.write("shop-4f2a.json", f'{{"private_key": "{key_header}"}}')
         for path in (self.env["PATH"], str(self.root)):
             self.env["PATH"] = path

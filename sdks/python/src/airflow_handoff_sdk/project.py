@@ -19,18 +19,31 @@ _VERSION_CONTROL = (".git", ".hg", ".svn", ".bzr", ".jj")
 _CACHES = ("__pycache__", ".pytest_cache", ".mypy_cache", ".ruff_cache", ".hypothesis", ".tox", ".nox")
 #: A folder with one of these is a virtual environment or a cache.
 _MARKERS = ("pyvenv.cfg", "conda-meta", "CACHEDIR.TAG")
-_SETTINGS_SUFFIXES = ("json", "toml", "yaml", "yml", "ini")
+_SETTINGS_SUFFIXES = ("json", "toml", "yaml", "yml", "ini", "csv", "txt")
+_SECRET_STEMS = ("*credentials*", "secret", "secrets", ".secrets", "secrets.*", "*password")
 #: The usual names of files with credentials. None of them may match a certificate.
 CREDENTIAL_NAMES = (
     *("*.env", ".netrc", ".pgpass", ".pypirc", "*.tfstate", "*.tfstate.backup"),
     *("id_rsa", "id_dsa", "id_ecdsa", "id_ed25519", "*.key", "key.pem", "*priv*key.pem"),
     *("credentials", "*service[-_]account*.json", "client_secret*.json", "token.json"),
-    *(f"{stem}.{suffix}" for stem in ("*credentials", "secret", "secrets") for suffix in _SETTINGS_SUFFIXES),
+    *(f"{stem}.{suffix}*" for stem in _SECRET_STEMS for suffix in _SETTINGS_SUFFIXES),
+    *(
+        "secrets/*",
+        ".secrets",
+        ".secrets/*",
+        "*accesskeys.csv",
+        "token.pickle",
+        "_netrc",
+        "*.ppk",
+        "*.tfvars.json",
+    ),
+    *(".vault-token", ".databrickscfg", ".pg_service.conf", ".dbt/profiles.yml", "gh/hosts.yml"),
+    *(".aws/*", ".azure/*", ".ssh/*", ".config/gcloud/*"),
     *(".git-credentials", ".npmrc", ".boto", ".s3cfg", ".my.cnf", ".htpasswd", "*.env.*", "*.tfvars"),
     *("kubeconfig", ".kube/config", ".docker/config.json", "*.p12", "*.pfx", "*.jks", "*.keytab"),
 )
 #: A private key, also inside the JSON of a service account, whose file can have any name.
-_PRIVATE_KEY = re.compile(rb"-----BEGIN [A-Z ]*PRIVATE KEY-----")
+_PRIVATE_KEY = re.compile(rb"-----BEGIN [A-Z ]*PRIVATE KEY(?: BLOCK)?-----")
 _MAX_KEY_FILE_BYTES = 65_536
 
 
