@@ -273,7 +273,7 @@ def test_callback_before_the_deadline_that_progress_has_moved_counts(airflow, st
     airflow.clock.shift(MINUTE)
     run.advance()
     assert run.state() == ("success" if status_ == "success" else "pending")
-    assert tickets(run) == [("ada", False), ("ada", True)]
+    assert tickets(run) == [("olaf", False), ("olaf", True)]  # An unsigned callback is sent by an Op.
 
 
 @pytest.mark.full

@@ -98,8 +98,8 @@ def test_each_question_defaults_to_the_assignees_of_the_decorator(airflow):
 
 
 @pytest.mark.parametrize("policy", [{}, {"required_approvals": 1}])
-@pytest.mark.parametrize(("value", "state"), [("", "failed"), (None, "failed"), ([], "pending")])
-def test_empty_assignees_do_not_open_the_request_silently(airflow, policy, value, state):
+@pytest.mark.parametrize("value", ["", None, []])
+def test_empty_assignees_do_not_open_the_request_silently(airflow, policy, value):
     def build():
         users = (
             "{{ dag_run.conf.get('approver', '') }}"
@@ -108,7 +108,7 @@ def test_empty_assignees_do_not_open_the_request_silently(airflow, policy, value
         )
         ApprovalOperator(task_id="ask", subject="Pay?", assigned_users=users, **policy)
 
-    assert Payments(airflow, build).state("ask") == state
+    assert Payments(airflow, build).state("ask") == "failed"
 
 
 @pytest.mark.parametrize(

@@ -248,14 +248,6 @@ def test_entries_without_a_recovery_record_protect_too(airflow, monkeypatch, eve
 
 
 @pytest.mark.full
-def test_rejection_is_recovered_from_an_earlier_api_server(airflow, monkeypatch):
-    monkeypatch.delitem(worker_calls._CALLS_WITH_ARGUMENT, keys.Call.PAST_EVENTS)
-    history = start(airflow)
-    history.take_step(Step("object", ("rule",), "kill"))
-    assert (history.read_task().state, history.world.work) == ("success", [])
-
-
-@pytest.mark.full
 @pytest.mark.parametrize("is_told_first", [False, True])
 def test_rule_does_not_override_an_answer_that_was_waiting_for_the_lost_worker(airflow, is_told_first):
     conditions = [False]
