@@ -81,3 +81,13 @@ def test_an_answer_to_an_earlier_question_does_not_stop_a_default(airflow, tmp_p
     airflow.clock.shift(timedelta(hours=2))
     airflow.advance(run.dag_id)
     assert run.paid == ["Yes"]
+
+
+def test_a_decimal_field_of_a_program_is_validated(airflow, tmp_path):
+    field = '{"value": __import__("decimal").Decimal("1.50"), "schema": {"minimum": 0}}'
+    statement = f'return str(ask_human("Fee?", ["OK"], params={{"fee": {field}}}).params_input["fee"])'
+    run = start_program(airflow, tmp_path / "program.py", statement)
+    for text in ("-1", "abc"):
+        run.answer("program", "OK", fee=text, status=400)
+    run.answer("program", "OK", fee="2.50")
+    assert run.paid == ["2.50"]

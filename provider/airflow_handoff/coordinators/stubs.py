@@ -102,9 +102,12 @@ def _bind_default(name: str, expression: str | None) -> dict[str, Any]:
     try:
         value = json.loads(json.dumps(ast.literal_eval(expression or ""), allow_nan=False))
     except (SyntaxError, TypeError, ValueError):
+        remedy = f"Pass {name} in the call."
+        if expression is None:
+            remedy = "The file has several stub functions of this name, so rename one and set its task_id."
         raise LostDefault(
             f"Airflow stores the defaults in a stub's signature only if its call has an argument, and the "
-            f"default of {name} cannot be read from the Dag file. Pass {name} in the call."
+            f"default of {name} cannot be read from the Dag file. {remedy}"
         ) from None
     return {"name": name, "kind": "literal", "value": value, "from_default": True}
 

@@ -112,7 +112,9 @@ def test_a_call_without_arguments_passes_the_defaults_of_the_signature(stage):
 def test_a_default_that_cannot_be_read_fails_the_stub(stage, expression):
     """The Dag file is not run."""
     stage.api.defaults = {"dry_run": expression}
-    assert "Pass dry_run in the call" in run_stub(stage, config.SCHEMA_WITH_ARGUMENTS)
+    assert ("Pass dry_run in the call" if expression else "rename one") in run_stub(
+        stage, config.SCHEMA_WITH_ARGUMENTS
+    )
 
 
 @pytest.mark.parametrize(

@@ -28,7 +28,7 @@ from airflow_handoff.hitl.validation import (
     describe_allowed_answers,
     validate_answer,
 )
-from airflow_handoff.hitl.values import describe_schema_errors
+from airflow_handoff.hitl.values import describe_input_errors, describe_schema_errors
 from airflow_handoff.hitl.verdict import Counted, Decision, evaluate_event
 from airflow_handoff.hitl.votes import describe_vote_to_voter, explain_unneeded_approval
 from airflow_handoff.server.errors import ApiError
@@ -225,8 +225,10 @@ def _validate_against_row(request: StoredRequest, submission: Submission) -> Non
         reasons = list(verdict.reasons)
     else:
         fields = [field for name, field in question.form.items() if name in values]
+        # The SDKs declare types such as a decimal, which JSON Schema does not know.
+        describe_errors = describe_input_errors if request.record.non_python else describe_schema_errors
         schema_errors = (
-            text for field in fields for text in describe_schema_errors(field, values[field.name])
+            text for field in fields if field.schema for text in describe_errors(field, values[field.name])
         )
         reasons = list(islice(schema_errors, MAX_REASONS))
     if reasons:
