@@ -91,6 +91,10 @@ def decide_request(airflow, dag_id, key, option):
 
 def end_requests(airflow, dag_id, random):
     """Answer the requests in random order or let them time out, and yield what was predicted for each."""
+
+    def list_upstream_ids(task_id):
+        return airflow.dags[dag_id].get_task(task_id).get_flat_relative_ids(upstream=True)
+
     predictions = {found.request.task_id: found for found in CheckedDag(airflow.dags[dag_id]).predictions}
     while waiting := list_waiting(airflow, dag_id):
         key = random.choice(sorted(waiting))
@@ -100,7 +104,7 @@ def end_requests(airflow, dag_id, random):
             airflow.advance(dag_id)
             ended = waiting - list_waiting(airflow, dag_id)
             # Another timeout may have skipped a request that had opened early.
-            ended = {other for other in ended if not predictions[other[0]].upstream_ids & dict(ended).keys()}
+            ended = {other for other in ended if not list_upstream_ids(other[0]) & dict(ended).keys()}
             yield from ((other, "timeout", predictions[other[0]].timeout) for other in ended)
         else:
             option = random.choice(list(prediction.options))
