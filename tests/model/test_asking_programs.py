@@ -83,11 +83,12 @@ def test_an_answer_to_an_earlier_question_does_not_stop_a_default(airflow, tmp_p
     assert run.paid == ["Yes"]
 
 
-def test_a_decimal_field_of_a_program_is_validated(airflow, tmp_path):
+@pytest.mark.parametrize(("values", "paid"), [({"fee": "2.50"}, "2.50"), ({}, "1.50")])
+def test_a_program_gets_a_valid_or_the_initial_decimal(airflow, tmp_path, values, paid):
     field = '{"value": __import__("decimal").Decimal("1.50"), "schema": {"minimum": 0}}'
     statement = f'return str(ask_human("Fee?", ["OK"], params={{"fee": {field}}}).params_input["fee"])'
     run = start_program(airflow, tmp_path / "program.py", statement)
     for text in ("-1", "abc"):
         run.answer("program", "OK", fee=text, status=400)
-    run.answer("program", "OK", fee="2.50")
-    assert run.paid == ["2.50"]
+    run.answer("program", "OK", **values)
+    assert run.paid == [paid]

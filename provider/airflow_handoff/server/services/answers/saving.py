@@ -16,6 +16,7 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries
 from airflow_handoff._store import answers
 from airflow_handoff.hitl.approvers import was_admitted
+from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Counted, Decision, Rejected, Revised, apply_decision
 from airflow_handoff.hitl.votes import compute_progress, describe_tally
@@ -97,10 +98,14 @@ def _build_valid_answer(validated: ValidatedAnswer, ticket_key: str | None) -> a
         kwargs = RequestState.amend_kwargs(
             kwargs, admitted=admitted, channel=channel, delegations=state.delegations
         )
+    values = dict(submission.params_input)
+    if request.record.non_python:  # A program gets the row as it is, and expects every field.
+        values = get_default_values(request.question.form) | values
     return answers.ValidAnswer(
         request.record,
         kwargs,
-        **submission.values,
+        chosen_options=list(submission.chosen_options),
+        params_input=values,
         respondent=user.model_dump(),
         username=str(submission.user.get_name()),
         audit_details=audit_details,
