@@ -192,7 +192,7 @@ def test_the_input_stays_after_a_refused_file_an_outage_and_a_refused_answer(air
     page = submit(open_page().enter("field-1", "Typed"), "OK")
     assert "Signed: This field is required" in page.text
     page = submit(page, "OK", field_0=("big.pdf", b"x" * 300_000), field_2=("receipt.png", b"receipt"))
-    assert (page.status, "“big.pdf” was not uploaded" in page.text) == (413, True)
+    assert (page.status, "Your answer was not saved. “big.pdf” was not uploaded" in page.text) == (413, True)
     store.is_down = True
     page = submit(page, "OK", field_0=("contract.pdf", PDF))
     assert (page.status, "secret-host" in page.response.text) == (503, False)
@@ -285,6 +285,7 @@ def test_a_changed_object_can_be_neither_approved_nor_read(airflow, store):
     path.write_bytes(OTHER_PDF)
     response = run.send("bob")
     assert (response.status_code, "'contract.pdf' cannot be read" in response.text) == (409, True)
+    assert "upload the file again" in response.text
     assert run.download("bob", value).status_code == 404
     with pytest.raises(FileUnreadable, match=r"contract\.pdf"):
         UploadedFile(**value).read_bytes()
@@ -355,7 +356,9 @@ def test_a_timeout_does_not_approve_a_lost_file(airflow, store, monkeypatch):
         airflow, dict, response_timeout=timedelta(hours=1), on_timeout="auto_approve"
     )
     store.list_paths()[0].unlink()
-    assert not run.open("bob").can_press("Approve")
+    page = run.open("bob")
+    assert not page.can_press("Approve")
+    assert "clear the task that received the file" in page.text
     airflow.clock.shift(timedelta(hours=2))
     airflow.advance(run.dag_id)
     assert (run.paid, "'contract.svg' cannot be read" in str(airflow.last_error)) == ([], True)
@@ -387,6 +390,7 @@ def test_a_secret_field_shows_its_file_to_nobody(airflow):
     value = run.upload("ada", b"key", field="private_key")
     assert run.send("ada", "OK", private_key=value).is_success
     assert UploadedFile(**run.paid[0]["params_input"]["private_key"]).read_bytes() == b"key"
+    assert "Private key ***" in run.open("viewer").text
     assert (
         run.download("viewer", value).status_code,
         value["sha256"] in run.open("viewer").response.text,

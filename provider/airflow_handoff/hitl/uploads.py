@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 from pydantic import Field, ValidationError
 
+from airflow_handoff.compat.masking import MASK
 from airflow_handoff.hitl.files import MAX_ATTACHMENTS, MB, OBJECT_LIMITS, File
 
 if TYPE_CHECKING:
@@ -67,6 +68,14 @@ def parse_upload(value: object) -> Upload | None:
         return Upload.model_validate(value, strict=True)
     except ValidationError:
         return None
+
+
+def format_upload(value: object) -> str | None:
+    """Return the text for a JSON value that stands for a file, even a masked one, and otherwise ``None``."""
+    if upload := parse_upload(value):
+        return upload.label
+    is_masked = isinstance(value, dict) and value.get("sha256") == MASK and value.keys() == _KEYS
+    return MASK if is_masked else None
 
 
 def is_upload(value: object) -> bool:

@@ -12,7 +12,7 @@ from typing import Any, ClassVar
 from uuid import UUID
 
 from airflow_handoff.hitl.presentation.text import humanize_name
-from airflow_handoff.hitl.uploads import parse_upload
+from airflow_handoff.hitl.uploads import format_upload
 
 #: The keys and indexes that lead to a nested value.
 Path = tuple[str | int, ...]
@@ -93,8 +93,8 @@ class FieldType:
 
     def format_for_display(self, value: Any, formats: Formats) -> str:
         """Format *value* for reading."""
-        if upload := parse_upload(value):  # Results and the audit log have files without their schema.
-            return upload.label
+        if label := format_upload(value):  # Results and the audit log have files without their schema.
+            return label
         try:
             if value in (None, "", []):
                 return EMPTY

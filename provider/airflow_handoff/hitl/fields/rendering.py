@@ -21,7 +21,7 @@ from airflow_handoff.hitl.fields.schema import resolve_schema_type
 from airflow_handoff.hitl.presentation.addresses import is_web_address
 from airflow_handoff.hitl.presentation.prose import Prose, describe_whitespace, has_several_lines
 from airflow_handoff.hitl.presentation.text import escape_markdown, reveal_invisible
-from airflow_handoff.hitl.uploads import parse_upload
+from airflow_handoff.hitl.uploads import format_upload
 
 #: Wider records and longer lists get their own sections.
 _MAX_COLUMNS = 12
@@ -98,7 +98,7 @@ def _render_blocks(part: _Part, formats: Formats) -> Iterator[str]:
         block = _render_code_block(part) if is_text and not _is_link(part) else _render_scalar(part, formats)
         yield _append_whitespace_note(block, [part])
         return
-    if not isinstance(part.value, Mapping) and not any(map(parse_upload, part.value)):
+    if not isinstance(part.value, Mapping) and not any(map(format_upload, part.value)):
         render_table = _render_numbered_rows if part.layout is Layout.PAGE else _render_uniform_rows
         if table := render_table(children, formats):
             yield from (*heading, table)
@@ -140,7 +140,7 @@ def _list_children(part: _Part) -> list[_Part]:
     if isinstance(value, list | tuple):
         item_type = value_type.item_type if isinstance(value_type, ListType) else _ANY_TYPE
         return [_Part(f"#{number}", item_type, item, part.layout) for number, item in enumerate(value, 1)]
-    if not isinstance(value, Mapping) or parse_upload(value):
+    if not isinstance(value, Mapping) or format_upload(value):
         return []
     record = _to_record_type(value_type)
     label_by_key = build_labels({key: record.get_member_type(key) for key in record.list_keys(value)})
@@ -292,7 +292,7 @@ def _is_single_line(value: object) -> bool:
     if isinstance(value, str):
         return "\n" not in value
     has_items = value and type(value) in _EMPTY_LABELS
-    return not has_items or parse_upload(value) is not None
+    return not has_items or format_upload(value) is not None
 
 
 def _is_link(part: _Part) -> bool:
@@ -312,8 +312,8 @@ def _format_scalar(part: _Part, formats: Formats) -> str:
     value = part.value
     if value is None:
         return EMPTY
-    if upload := parse_upload(value):
-        return reveal_invisible(upload.label)
+    if label := format_upload(value):
+        return reveal_invisible(label)
     if (formatted := _format_by_type(part, formats)) is not None:
         return formatted
     if isinstance(value, bool):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import io
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
@@ -98,10 +99,13 @@ async def receive_raw_upload(
 
     async def read_body(kind: FileType) -> bytes:
         set_body_limit(request.scope, kind.max_bytes, describe_refusal(clean_name(name), kind.size_problem))
+        buffer = io.BytesIO()  # Unlike request.body(), this never holds a second copy.
         try:
-            return await request.body()
+            async for chunk in request.stream():
+                buffer.write(chunk)
         except ClientDisconnect:
             raise ApiError(400, "The upload was interrupted.") from None
+        return buffer.getvalue()
 
     return await receive_upload(user, task_key, field_name, name, read_body)
 

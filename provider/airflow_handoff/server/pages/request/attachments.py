@@ -87,6 +87,8 @@ def find_file_problem(previews: Sequence[Preview], options: Sequence[str], *, la
         missing_names.append("its table")
     if missing_names:
         remedy = "reject the request, or clear its task" if REJECT in options else "clear the task"
+        if any(preview.is_missing and preview.is_uploaded for preview in previews):
+            remedy = "clear the task that received the file, with its downstream tasks,"
         return (
             f"This request cannot be {action}, because {join_with_and(missing_names)} cannot be read. Have "
             f"the store checked. Only after a loss, {remedy} to ask again."

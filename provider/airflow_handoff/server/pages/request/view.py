@@ -538,7 +538,7 @@ def _build_input_notice(user_input: FormInput, error: ApiError | None) -> dict[s
     """Explain why an answer was not saved, and what has become of the input."""
     if not user_input.is_current and (error is None or error.code == "asked_again"):
         return _build_change_notice(user_input)
-    if error is None or error.status != 400:
+    if error is None or error.status not in (400, 413):
         return {}
     lines = []
     if isinstance(error, forms.InvalidForm) and not user_input.is_valid:

@@ -6,9 +6,15 @@ from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.question import REJECT, Answer
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.uploads import list_request_uploads
+from airflow_handoff.hitl.uploads import Upload, list_request_uploads
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.request_files import FileReader
+
+_REMEDY = "reject the request, or clear its task to ask again"
+_UPLOAD_REMEDY = (
+    "upload the file again. If this request has no field for it, clear the task that received it, with its "
+    "downstream tasks"
+)
 
 
 class AttachmentCheck:
@@ -23,9 +29,11 @@ class AttachmentCheck:
         if not needs_files(answer):
             return
         files = [*state.attachments, *list_request_uploads(state, answer.params_input)]
-        missing_names = [repr(file.name) for file in files if not self._is_stored(record, file)]
-        if missing_names:
-            raise build_missing_file_error(", ".join(missing_names))
+        missing_files = [file for file in files if not self._is_stored(record, file)]
+        if missing_files:
+            names = ", ".join(repr(file.name) for file in missing_files)
+            has_upload = any(isinstance(file, Upload) for file in missing_files)
+            raise build_missing_file_error(names, _UPLOAD_REMEDY if has_upload else _REMEDY)
 
     def _is_stored(self, record: RequestRecord, file: File) -> bool:
         if file not in self._is_stored_by_file:
@@ -38,11 +46,11 @@ def needs_files(answer: Answer) -> bool:
     return tuple(answer.chosen_options) != (REJECT,)
 
 
-def build_missing_file_error(names: str) -> ApiError:
+def build_missing_file_error(names: str, remedy: str = _REMEDY) -> ApiError:
     """Return the error for an answer to a request that cannot show these files."""
     return ApiError(
         409,
         f"The stored copy of {names} cannot be read, so this answer cannot be accepted. Have the store "
-        "checked, and try again. If the copy is lost, reject the request, or clear its task to ask again.",
+        f"checked, and try again. If the copy is lost, {remedy}.",
         code="file_missing",
     )
