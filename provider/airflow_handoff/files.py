@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from pydantic import GetJsonSchemaHandler
+from pydantic import ConfigDict, GetJsonSchemaHandler
 
 from airflow_handoff._store import objects
 from airflow_handoff.compat.taskflow import allow_deserialization
@@ -24,6 +24,9 @@ class UploadedFile(Upload):
     :param size: The number of bytes.
     :param sha256: The hash of its content.
     """
+
+    # Earlier versions of Pydantic cannot convert an instance to JSON until its class is built.
+    model_config = ConfigDict(defer_build=False)
 
     def read_bytes(self) -> bytes:
         """Return the content from ``[handoff] files_path``, after verifying its hash.

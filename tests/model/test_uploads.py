@@ -410,8 +410,9 @@ def test_the_cli_uploads_and_downloads(airflow, cli, tmp_path):
     result = cli(
         "approve", "R", "review", "--dag-id", run.dag_id, "--set", f"signed=@{path}", "--set", "note=@me"
     )
-    assert result.exit_code == 0, result.output
+    assert result.output.endswith("run: handoff pending\n"), result.output
     airflow.advance(run.dag_id)
+    assert "--set signed=<@PATH>  default contract.pdf (22 bytes" in cli("show", ref).output
     assert cli("download", ref, "--to", tmp_path / "copy").exit_code == 0
     assert (tmp_path / "copy/contract.pdf").read_bytes() == PDF
     run.approve("bob")

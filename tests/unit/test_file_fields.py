@@ -12,6 +12,7 @@ from pydantic import BaseModel, create_model
 
 from airflow_handoff._request import file_fields
 from airflow_handoff._request.arguments import build_form_fields
+from airflow_handoff._results import once_values
 from airflow_handoff._results.modelform import convert_form_to_params
 from airflow_handoff._store import objects
 from airflow_handoff.exceptions import InvalidQuestion
@@ -156,3 +157,12 @@ def test_slack_does_not_approve_a_result_whose_file_it_cannot_show():
     assert not slack.can_answer(
         build_state(None, result=ShownResult(value=Upload(**VALUE).model_dump_json()))
     )
+
+
+@pytest.mark.compat
+def test_once_returns_a_file_from_a_form_as_json():
+    class Fresh(UploadedFile):
+        """Like the real class in a task, it has only been validated as part of a form."""
+
+    form = create_model("Form", file=(Fresh, ...))(file=VALUE)
+    assert once_values.compute_result("keep", lambda: form.file).value == VALUE

@@ -563,7 +563,8 @@ def print_result(result: object, as_json: bool, sentence: str = "") -> None:
     if as_json:
         click.echo(json.dumps(result, indent=2))
     elif isinstance(result, Mapping) and isinstance(result.get("progress"), str):
-        click.echo(f"{sentence}: {result['progress']}")
+        first_line, line_break, advice = sentence.partition("\n")
+        click.echo(f"{first_line}: {result['progress']}{line_break}{advice}")
     else:
         click.echo(sentence)
 

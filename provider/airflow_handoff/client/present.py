@@ -24,6 +24,7 @@ from airflow_handoff.hitl.presentation.markdown import render_text
 from airflow_handoff.hitl.presentation.prose import Prose
 from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.presentation.text_changes import MAX_SHORT_CHARS
+from airflow_handoff.hitl.uploads import format_upload
 
 #: Rich's layout is too slow for longer tables.
 _MAX_WRAPPED_ROWS = 500
@@ -271,8 +272,12 @@ def _build_answer_rows(request: Request) -> list[tuple[str, object]]:
         ("answered", " | ".join(request.chosen_options or ())),
         ("by", respondent.get("name") or respondent.get("id") or "default (timed out)"),
         ("at", times.format_time_with_age(request.responded_at)),
-        *(("input", f"{name} = {command_line.format_value(value)}") for name, value in inputs.items()),
+        *(("input", f"{name} = {_format_form_value(value)}") for name, value in inputs.items()),
     ]
+
+
+def _format_form_value(value: object) -> str:
+    return format_upload(value) or command_line.format_value(value)
 
 
 def _print_fields(request: Request) -> None:
@@ -285,7 +290,7 @@ def _print_fields(request: Request) -> None:
         if _is_long_text_of_body(value, request):
             summary += "  default as in the body"
         elif value not in (None, ""):
-            summary += f"  default {command_line.format_value(value)}"
+            summary += f"  default {_format_form_value(value)}"
         if field.get("description"):
             summary += f"  {field['description']}"
         click.echo(_sanitize_line(summary).rstrip())

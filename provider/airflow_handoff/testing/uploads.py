@@ -23,7 +23,7 @@ def upload_paths(ti_id: str, state: RequestState, values: Mapping[str, Any]) -> 
 
     def convert_value(kind: FieldType, value: Any) -> Any:
         if isinstance(kind, FileType) and isinstance(value, str):
-            return _store_file(ti_id, Path(value)).model_dump()
+            return _store_file(ti_id, Path(value.removeprefix("@"))).model_dump()
         if isinstance(kind, Record) and isinstance(value, Mapping):
             return {name: convert_value(kind.get_member_type(name), item) for name, item in value.items()}
         return value

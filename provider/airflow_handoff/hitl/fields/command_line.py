@@ -52,7 +52,7 @@ def describe_input(schema: Any, default: Any = None) -> str:
     if "enum" in value_type.schema:
         return "|".join(map(to_text, value_type.schema["enum"]))
     if value_type.control == "file":
-        return "file"
+        return "@PATH"
     if value_type.checks_type and "format" in value_type.schema:
         return str(value_type.schema["format"])
     return " or ".join(sorted(_list_accepted_types(value_type.schema) - {"null"})) or "any"
