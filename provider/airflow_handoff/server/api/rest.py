@@ -217,7 +217,7 @@ _CALLBACK_OPENAPI = {
 async def call_back(
     request: Request, address: Annotated[Address, Depends(_parse_callback_address)]
 ) -> models.CallbackTaken:
-    """Post a callback. Requires a signature, or a user with permission to answer requests."""
+    """Post a callback. Requires a signature, permission to edit Variables, or the right to answer it."""
     return await callbacks.receive_callback(request, address)
 
 
