@@ -41,9 +41,19 @@ def test_valid_rows_ask_nobody(human, orders):
     assert (run.asked, run.xcom("load")) == ([], 12.5)
 
 
-def test_missing_column_fails_before_asking(human, orders):
+@pytest.mark.parametrize("index", [[0, 1, 0, 1], list("wxyz")], ids=["repeated", "text"])
+def test_index_does_not_select_the_rows(human, orders, index):
+    """The amounts are whole numbers, and only one is invalid."""
+    rows = pd.DataFrame({"order": list("ABCD"), "amount": [10, -1, 100, 1000]}, index=index)
+    human.will("repair", "Approve", changes={"B": {"amount": 1}})
+    run = human.run(orders, instead={"extract": rows})
+    assert ([row["order"] for row in run.asked[0].rows], run.xcom("load")) == (["B"], 1111)
+
+
+@pytest.mark.parametrize("columns", [{}, {"amount": ["n/a"]}], ids=["missing", "text"])
+def test_unusable_column_fails_before_asking(human, orders, columns):
     """No correction of a row could repair it."""
-    run = human.run(orders, instead={"extract": pd.DataFrame({"order": ["A-1"]})})
+    run = human.run(orders, instead={"extract": pd.DataFrame({"order": ["A-1"], **columns})})
     assert (run.asked, run.states["repair"]) == ([], "failed")
 
 
