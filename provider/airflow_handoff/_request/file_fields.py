@@ -12,8 +12,9 @@ from airflow_handoff.hitl.fields.files import FileType, iter_leaf_types
 from airflow_handoff.hitl.fields.schema import list_json_types
 from airflow_handoff.hitl.files import OBJECT_LIMITS
 from airflow_handoff.hitl.question_parts import FormField
+from airflow_handoff.hitl.request_uploads import list_request_uploads
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.uploads import Upload, describe_excess, find_uploads, list_request_uploads
+from airflow_handoff.hitl.uploads import Upload, describe_excess, find_uploads
 
 if TYPE_CHECKING:
     from airflow_handoff.compat.structure import RuntimeTaskInstanceProtocol

@@ -6,8 +6,8 @@ from airflow_handoff._airflow import plugin_calls
 from airflow_handoff._request import recovery, restarts
 from airflow_handoff._request.file_checks import find_unreadable_file
 from airflow_handoff.hitl import timeouts
+from airflow_handoff.hitl.request_uploads import list_request_uploads
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.uploads import list_request_uploads
 
 _ANSWER_AFTER_CLEAR = "before the task was cleared. Clear the task again, and answer the request."
 _REASONS = {

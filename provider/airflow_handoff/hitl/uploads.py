@@ -2,23 +2,19 @@
 
 from __future__ import annotations
 
-import json
 import re
-from collections.abc import Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Annotated, Any
+from collections.abc import Iterator, Sequence
+from typing import Annotated
 
 from pydantic import Field, ValidationError
 
 from airflow_handoff.compat.masking import MASK
 from airflow_handoff.hitl.files import MAX_ATTACHMENTS, MB, OBJECT_LIMITS, File
 
-if TYPE_CHECKING:
-    from airflow_handoff.hitl.state import RequestState, ShownResult
-
 _MAX_NAME_BYTES = 200
 _MAX_EXTENSION_CHARS = 12
-_RUN_KEY = "uploaded_to"
-_KEYS = {"name", "size", "sha256", _RUN_KEY}
+RUN_KEY = "uploaded_to"
+_KEYS = {"name", "size", "sha256", RUN_KEY}
 #: Control characters, line separators, surrogates, and the characters that change the direction of text.
 _UNSAFE_CHARS = re.compile(r"[\x00-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\ud800-\udfff]")
 
@@ -62,7 +58,7 @@ def clean_name(name: str) -> str:
 
 def parse_upload(value: object) -> Upload | None:
     """Return the file that a JSON value stands for, if it does."""
-    if not isinstance(value, dict) or _RUN_KEY not in value or value.keys() != _KEYS:
+    if not isinstance(value, dict) or RUN_KEY not in value or value.keys() != _KEYS:
         return None
     try:
         return Upload.model_validate(value, strict=True)
@@ -94,22 +90,6 @@ def _iter_uploads(value: object) -> Iterator[Upload]:
     elif isinstance(value, dict | list | tuple):
         for item in value.values() if isinstance(value, dict) else value:
             yield from _iter_uploads(item)
-
-
-def list_result_uploads(result: ShownResult | None) -> list[Upload]:
-    """Return the files in the parts of a result that its form does not correct."""
-    if result is None or result.value is None or _RUN_KEY not in result.value:
-        return []
-    value = json.loads(result.value)
-    if result.edited and isinstance(value, dict):
-        value = {key: item for key, item in value.items() if key not in result.edited}
-    return find_uploads(value)
-
-
-def list_request_uploads(state: RequestState, values: Mapping[str, Any] | None = None) -> list[Upload]:
-    """Return the files that a request passes on if it is answered with these form values, or its defaults."""
-    all_values = {name: field.value for name, field in state.question.form.items()} | dict(values or {})
-    return list(dict.fromkeys([*find_uploads(all_values), *list_result_uploads(state.result)]))
 
 
 def describe_excess(uploads: Sequence[Upload]) -> str | None:

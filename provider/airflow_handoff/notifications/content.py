@@ -18,10 +18,10 @@ from airflow_handoff.hitl.presentation.rounds import describe_objection
 from airflow_handoff.hitl.presentation.text import escape_markdown, truncate_at_word
 from airflow_handoff.hitl.question import APPROVED_OUTCOMES, Respondent, Vote, drop_comment
 from airflow_handoff.hitl.question_parts import get_default_values
+from airflow_handoff.hitl.request_uploads import list_request_uploads
 from airflow_handoff.hitl.state import InvalidAnswer, RequestState
 from airflow_handoff.hitl.tables import authors
 from airflow_handoff.hitl.tables.correction import Redact
-from airflow_handoff.hitl.uploads import list_request_uploads
 from airflow_handoff.hitl.vote_rounds import find_starting_vote, list_current_votes, list_starting_rejections
 from airflow_handoff.hitl.votes import describe_cast_votes, explain_unneeded_approval
 

@@ -10,9 +10,10 @@ from airflow_handoff._store import objects, records
 from airflow_handoff.hitl.fields import FieldType
 from airflow_handoff.hitl.fields.containers import Record
 from airflow_handoff.hitl.fields.files import FileType
+from airflow_handoff.hitl.request_uploads import list_request_uploads
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.tables.correction import build_form_type
-from airflow_handoff.hitl.uploads import Upload, clean_name, list_request_uploads
+from airflow_handoff.hitl.uploads import Upload, clean_name
 
 
 def upload_paths(ti_id: str, state: RequestState, values: Mapping[str, Any]) -> dict[str, Any]:

@@ -12,8 +12,8 @@ from pydantic import BaseModel, ConfigDict
 from airflow_handoff.hitl.fields import Formats, resolve_field_type
 from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.question import REJECT, FormField, Question
+from airflow_handoff.hitl.request_uploads import list_result_uploads
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.uploads import list_result_uploads
 
 #: Action ID prefixes of the buttons that answer directly and that open a modal.
 ANSWER_ACTION = "handoff-answer"

@@ -37,8 +37,8 @@ from airflow_handoff.hitl.presentation.result import render_full_body
 from airflow_handoff.hitl.presentation.status import Ending, Reply, Status, describe_ending, list_replies
 from airflow_handoff.hitl.presentation.table_sums import TableSum, parse_sums
 from airflow_handoff.hitl.question import Question, Respondent
+from airflow_handoff.hitl.request_uploads import list_result_uploads
 from airflow_handoff.hitl.state import RequestState, ShownTable
-from airflow_handoff.hitl.uploads import list_result_uploads
 from airflow_handoff.hitl.vote_rounds import list_current_votes
 from airflow_handoff.hitl.votes import map_awaited_users
 

@@ -24,9 +24,10 @@ from airflow_handoff.hitl.presentation.result import ENGLISH, render_full_body
 from airflow_handoff.hitl.question import COMMENT, FINAL_KEY, REJECT, Answer, FormField, Question, Respondent
 from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.recovery import Call
+from airflow_handoff.hitl.request_uploads import list_result_uploads
 from airflow_handoff.hitl.state import RequestState, ShownResult
 from airflow_handoff.hitl.tables.correction import Redact
-from airflow_handoff.hitl.uploads import Upload, find_uploads, list_result_uploads
+from airflow_handoff.hitl.uploads import Upload, find_uploads
 from airflow_handoff.hitl.validation import Refused
 from airflow_handoff.hitl.verdict import (
     Approved,

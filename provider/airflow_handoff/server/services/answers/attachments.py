@@ -5,8 +5,9 @@ from __future__ import annotations
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.question import REJECT, Answer
+from airflow_handoff.hitl.request_uploads import list_request_uploads
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.uploads import Upload, list_request_uploads
+from airflow_handoff.hitl.uploads import Upload
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.request_files import FileReader
 

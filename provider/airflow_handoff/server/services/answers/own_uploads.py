@@ -9,7 +9,8 @@ from airflow_handoff._schema import entries
 from airflow_handoff._store import attempts, audit_log
 from airflow_handoff._store.audit_log import D
 from airflow_handoff.hitl.question_parts import get_default_values
-from airflow_handoff.hitl.uploads import Upload, describe_excess, find_uploads, list_request_uploads
+from airflow_handoff.hitl.request_uploads import list_request_uploads
+from airflow_handoff.hitl.uploads import Upload, describe_excess, find_uploads
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.audit import reading, snapshots, submitted_values
 from airflow_handoff.server.services.users.access import Access

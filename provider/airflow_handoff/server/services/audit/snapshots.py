@@ -22,9 +22,10 @@ from airflow_handoff.hitl.fields.schema import resolve_schema_type
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.presentation.result import find_lone_text, mask_body, split_into_fields
 from airflow_handoff.hitl.question import COMMENT, FormField, Question, to_field_name
+from airflow_handoff.hitl.request_uploads import list_result_uploads
 from airflow_handoff.hitl.state import ShownResult, ShownTable
 from airflow_handoff.hitl.tables import search_text
-from airflow_handoff.hitl.uploads import find_uploads, list_result_uploads, parse_upload
+from airflow_handoff.hitl.uploads import find_uploads, parse_upload
 from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.request import StoredRequest
 
