@@ -233,10 +233,13 @@ bench-start-check: $(FAB_ENV)
 bench-files: $(DEV_ENV) .venv-$(NEWEST)-s3/ready
 	@$(BIN)/python -m benchmarks.files
 
+bench-uploads: $(DEV_ENV) .venv-$(NEWEST)-s3/ready
+	@$(BIN)/python -m benchmarks.uploads
+
 bench-batch-shapes: $(FAB_ENV)
 	@$(FAB_BIN)/python -m benchmarks.batch_shapes
 
 .PHONY: features evidence $(BENCHMARKS) bench-answers bench-open-pages bench-request-page bench-start-check \
-	bench-batch-shapes bench-files bench-shared-queue
+	bench-batch-shapes bench-files bench-uploads bench-shared-queue
 
 include scripts/release.mk

@@ -152,6 +152,23 @@ def render_files_rows(results: Any) -> Iterator[str]:
     yield render_row(name, airflow, "", results["slow"]["failed"], target="<= 0")
 
 
+def render_uploads_rows(results: Any) -> Iterator[str]:
+    """Yield the rows for uploads to each store."""
+    airflow = results["airflow"]
+    for store, figures in {"a directory": results["directory"], "S3": results["s3"]}.items():
+        peer = ("hashing and storing it", figures["direct_cpu_ms"])
+        yield render_row(
+            f"Uploading 25 MB to {store}: CPU time", airflow, "ms", figures["cpu_ms"], peer, "<= 2"
+        )
+        delay = figures["busy_call_s"] - figures["idle_call_s"]
+        yield render_row("Delay of an unrelated call during ten of them", airflow, "s", delay, target="<= 1")
+    seconds, memory = (
+        max(results[store][name] for store in ("directory", "s3")) for name in ("refusal_s", "refusal_mb")
+    )
+    yield render_row("Refusing a body of 2 GB", airflow, "s", seconds, target="<= 1")
+    yield render_row("Growth of the peak memory meanwhile", airflow, "MB", memory, target="<= 50")
+
+
 def render_table_page_rows(results: Any) -> Iterator[str]:
     """Yield the rows for a filtered page of a table."""
     peer = ("plain request", results["filtered"]["plain"])
@@ -363,6 +380,7 @@ def render_table() -> str:
         "hitl": render_hitl_rows,
         "inbox": render_inbox_rows,
         "files": render_files_rows,
+        "uploads": render_uploads_rows,
         "table_page": render_table_page_rows,
         "table_release": render_table_release_rows,
         "check": render_check_rows,

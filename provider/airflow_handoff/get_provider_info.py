@@ -275,7 +275,8 @@ def get_provider_info() -> dict[str, Any]:
                             "Where workers store attachments and the API server reads them: a URL of "
                             "Airflow's object storage, or of a shared directory such as "
                             "``file:///shared/handoff``. If it is empty, they are stored in the metadata "
-                            "database, with lower limits."
+                            "database, with lower limits. A form that takes a file requires it, and the API "
+                            "server then also writes there."
                         ),
                         "version_added": "0.12.0",
                         "type": "string",

@@ -66,7 +66,13 @@ def wait_for_text(browser, text):
     browser.until(text, lambda: text in browser.text())
 
 
-def test_corrected_rows(airflow, browser, tmp_path):
+def test_users_answer_with_files(airflow, browser, tmp_path):
+    """This is one test, because each further one would start every Airflow again."""
+    load_corrected_rows(airflow, browser, tmp_path)
+    replace_a_photo(airflow, browser, tmp_path)
+
+
+def load_corrected_rows(airflow, browser, tmp_path):
     """The example: a dropped file has the wrong header, and a second user approves the next one."""
     run = start_run(airflow, "corrected_rows", "upload")
     log_in(browser, airflow, "alice")
@@ -98,8 +104,8 @@ def test_corrected_rows(airflow, browser, tmp_path):
     assert airflow.xcom("corrected_rows", run.run_id, "load") == "Loaded 2 rows from prices.csv"
 
 
-def test_a_large_photo_through_a_link_is_replaced_without_javascript(airflow, browser, tmp_path):
-    """The first user then approves the new one in the CLI."""
+def replace_a_photo(airflow, browser, tmp_path):
+    """A large photo from a link is replaced without JavaScript, and its first user approves in the CLI."""
     run = start_run(airflow, "damage_claim", "review")
     photo = tmp_path / "IMG_0042.png"
     photo.write_bytes(SCAN.read_bytes().ljust(24 * MB, b"\0"))
