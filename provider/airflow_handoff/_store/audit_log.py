@@ -146,7 +146,8 @@ def append_entry(
 
 def append_failure(record: RequestRecord) -> None:
     """Add the entry with which Airflow logs that an attempt has failed."""
-    columns = dict(zip(("dag_id", "run_id", "task_id", "map_index"), record.task_key, strict=False))
+    names = ("dag_id", "run_id", "task_id", "map_index")
+    columns: dict[str, Any] = dict(zip(names, record.task_key, strict=False))
     with create_session(scoped=False) as session:
         session.add(Log(event="failed", try_number=record.try_number, **columns))
 
