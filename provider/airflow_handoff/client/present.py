@@ -24,7 +24,6 @@ from airflow_handoff.hitl.presentation.markdown import render_text
 from airflow_handoff.hitl.presentation.prose import Prose
 from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.presentation.text_changes import MAX_SHORT_CHARS
-from airflow_handoff.hitl.uploads import format_upload
 
 #: Rich's layout is too slow for longer tables.
 _MAX_WRAPPED_ROWS = 500
@@ -277,7 +276,12 @@ def _build_answer_rows(request: Request) -> list[tuple[str, object]]:
 
 
 def _format_form_value(value: object) -> str:
-    return format_upload(value) or command_line.format_value(value)
+    if isinstance(value, dict):
+        from airflow_handoff.hitl.uploads import format_upload  # Pydantic is slow to import.
+
+        if label := format_upload(value):
+            return label
+    return command_line.format_value(value)
 
 
 def _print_fields(request: Request) -> None:

@@ -9,8 +9,6 @@ from typing import Any
 from airflow_handoff.client.calls import Call, Operation, build_request_path, send_call
 from airflow_handoff.client.errors import InvalidUse
 from airflow_handoff.client.reference import RequestRef
-from airflow_handoff.hitl.files import MB, OBJECT_LIMITS
-from airflow_handoff.hitl.uploads import clean_name
 
 
 def upload_file(ref: RequestRef, field: str, path: str | os.PathLike[str]) -> Operation[dict[str, Any]]:
@@ -18,6 +16,10 @@ def upload_file(ref: RequestRef, field: str, path: str | os.PathLike[str]) -> Op
 
     :raises InvalidUse: If it cannot be read, or no field could take it.
     """
+    # Other commands start without Pydantic.
+    from airflow_handoff.hitl.files import MB, OBJECT_LIMITS
+    from airflow_handoff.hitl.uploads import clean_name
+
     try:
         with Path(path).expanduser().open("rb") as file:
             content = file.read(OBJECT_LIMITS.file_bytes + 1)

@@ -12,7 +12,6 @@ from typing import Any, ClassVar
 from uuid import UUID
 
 from airflow_handoff.hitl.presentation.text import humanize_name
-from airflow_handoff.hitl.uploads import format_upload
 
 #: The keys and indexes that lead to a nested value.
 Path = tuple[str | int, ...]
@@ -93,8 +92,11 @@ class FieldType:
 
     def format_for_display(self, value: Any, formats: Formats) -> str:
         """Format *value* for reading."""
-        if label := format_upload(value):  # Results and the audit log have files without their schema.
-            return label
+        if isinstance(value, dict):  # Results and the audit log have files without their schema.
+            from airflow_handoff.hitl.uploads import format_upload  # The CLI starts without Pydantic.
+
+            if label := format_upload(value):
+                return label
         try:
             if value in (None, "", []):
                 return EMPTY

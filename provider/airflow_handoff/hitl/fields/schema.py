@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.hitl.fields.base import Boolean, Choice, Constant, FieldType, Text
 from airflow_handoff.hitl.fields.containers import ListType, Record
-from airflow_handoff.hitl.fields.files import FileType, iter_leaf_types
 from airflow_handoff.hitl.fields.numbers import DecimalNumber, Integer, Number
 from airflow_handoff.hitl.fields.registry import COLUMN_TYPES_BY_FORMAT
 from airflow_handoff.hitl.fields.untyped import LinesOrJson, TextOrJson
 
 if TYPE_CHECKING:
+    from airflow_handoff.hitl.fields.files import FileType
     from airflow_handoff.hitl.question import FormField
 
 _JSON_TYPE_BY_CLASS = {bool: "boolean", int: "number", float: "number", str: "string"}
@@ -26,6 +26,8 @@ def resolve_field_type(field: FormField) -> FieldType:
 
 def list_file_fields(form: Mapping[str, FormField]) -> dict[str, FileType]:
     """Return the fields of a form that take a file, including those of nested models."""
+    from airflow_handoff.hitl.fields.files import FileType, iter_leaf_types
+
     leaves = iter_leaf_types({name: resolve_field_type(field) for name, field in form.items()})
     return {name: kind for name, kind in leaves if isinstance(kind, FileType)}
 
@@ -97,6 +99,8 @@ def _build_container_type(
 ) -> FieldType | None:
     types = list_json_types(schema) - {"null"}
     if types == {"object"} and schema.get("format") == "file":
+        from airflow_handoff.hitl.fields.files import FileType  # The CLI starts without Pydantic.
+
         return FileType(schema, nullable, sample)
     if types == {"object"} and (properties := schema.get("properties")):
         values = sample if isinstance(sample, Mapping) else {}

@@ -10,7 +10,6 @@ from typing import Literal, NamedTuple
 from airflow_handoff.hitl.presentation.prose import Prose, has_several_lines
 from airflow_handoff.hitl.presentation.text import reveal_invisible, spell_out_char, truncate_at_word
 from airflow_handoff.hitl.presentation.text_comparison import Span, compare_texts
-from airflow_handoff.hitl.uploads import is_upload
 
 #: Single lines up to this length are read at a glance, and are shown whole.
 MAX_SHORT_CHARS = 80
@@ -44,6 +43,8 @@ class MarkedText(NamedTuple):
 
 def select_long_texts(old: object, new: object) -> tuple[str, str] | None:
     """Return the texts by which to compare two JSON values, or ``None`` if they are shown whole."""
+    from airflow_handoff.hitl.uploads import is_upload  # The CLI starts without Pydantic.
+
     if type(old) is not type(new) or not isinstance(old, str | list | dict) or is_upload(old):
         return None
     is_short = max(len(str(old)), len(str(new))) <= MAX_SHORT_CHARS

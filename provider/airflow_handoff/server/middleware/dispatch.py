@@ -14,7 +14,6 @@ from urllib.parse import unquote_to_bytes
 
 from airflow_handoff._airflow.routes import START_CHECK_PROBE
 from airflow_handoff._schema.keys import CALLS, OPTIONS_HEADER, XCom
-from airflow_handoff.compat.versions import HAS_STATE_ENTRIES
 from airflow_handoff.server.scope import AIRFLOW_CLIENT_KEY, HIDDEN_QUERY_KEY, VALIDATED_KEY, is_link_route
 
 if TYPE_CHECKING:
@@ -186,6 +185,8 @@ class HandoffMiddleware:
             await self.app(scope, receive, send)
 
     async def _route_execution_api(self, path: str, scope: Scope, receive: Receive, send: Send) -> None:
+        from airflow_handoff.compat.versions import HAS_STATE_ENTRIES
+
         method = scope["method"]
         xcom = path.rpartition("/")[2] if path.startswith("/execution/xcoms/") else ""
         is_push = xcom in _INTERCEPTED_XCOMS or xcom.startswith(XCom.FILE)
