@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 import sqlalchemy
 from dev.services import Postgres
+from tests.inprocess import test_uploads
 
 from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.testing.human import Human
@@ -212,6 +213,7 @@ def test_revise_until_accepted(human: Human) -> None:
 def test_every_example_has_a_test() -> None:
     """The test is named after the Dag."""
     tests = {name.removeprefix("test_") for name in globals() if name.startswith("test_")}
+    tests |= {name.removeprefix("test_") for name in vars(test_uploads) if name.startswith("test_")}
     assert {path.stem for path in EXAMPLES.glob("*.py")} <= tests
 
 

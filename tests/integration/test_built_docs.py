@@ -33,7 +33,7 @@ def search_engine(tmp_path_factory):
 @pytest.mark.parametrize(
     ("query", "page"),
     [
-        ("human-in-the-loop", "hitl/operators"),
+        ("human-in-the-loop", "index"),
         ("multiple approvers", "hitl/multiple-approvers"),
         ("revoke link", "hitl/signed-links"),
         ("rotate key", "hitl/signed-links"),
