@@ -78,7 +78,7 @@ def render_stub_task_rows(results: Any) -> Iterator[str]:
     for size, seconds in results["sizes"].items():
         name = f"A Go stub task in a Dag of {int(size):,} tasks: CPU time"
         peer = ("Airflow", seconds["airflow"]["total"])
-        yield render_row(name, results["airflow"], "s", seconds["handoff"]["total"], peer, "<= 1.15")
+        yield render_row(name, results["airflow"], "s", seconds["handoff"]["total"], peer, "<= 1.05")
 
 
 def render_answers_rows(result: Any) -> Iterator[str]:
