@@ -21,7 +21,7 @@ _CACHES = ("__pycache__", ".pytest_cache", ".mypy_cache", ".ruff_cache", ".hypot
 _MARKERS = ("pyvenv.cfg", "conda-meta", "CACHEDIR.TAG")
 _SETTINGS_SUFFIXES = ("json", "toml", "yaml", "yml", "ini", "csv", "txt")
 _SECRET_STEMS = ("*credentials*", "secret", "secrets", ".secrets", "secrets.*", "*password")
-#: The usual names of files with credentials. None of them may match a certificate.
+#: The usual names and folders of files with credentials. No name may match a certificate, but a folder can.
 CREDENTIAL_NAMES = (
     *("*.env", ".netrc", ".pgpass", ".pypirc", "*.tfstate", "*.tfstate.backup"),
     *("id_rsa", "id_dsa", "id_ecdsa", "id_ed25519", "*.key", "key.pem", "*priv*key.pem"),
