@@ -9,6 +9,7 @@ from __future__ import annotations
 import functools
 import re
 from collections.abc import Callable, Collection, Mapping
+from itertools import islice
 from typing import Any
 from urllib.parse import unquote, unquote_plus
 
@@ -18,6 +19,8 @@ CHANGED_SUFFIX = " (changed)"
 _ESCAPE = re.compile("%[0-9A-Fa-f]{2}")
 #: Deeper values are masked as a whole.
 _MAX_DEPTH = 100
+#: How often a secret may contain the text between its mask and the next.
+_MAX_SEPARATORS = 100
 #: Names such as ``token_count`` and ``secret_id``, and those in the usage report of a language model.
 _QUANTITY = re.compile(r"_(count|id)s?\Z|token_(usage|details|limit)\Z|(?<!access_)(?<!api_)tokens")
 
@@ -44,7 +47,8 @@ class Masker:
         shown_text = self.mask_value(text)
         if shown_text == text or MASK not in shown_text:
             return []
-        return list(filter(None, find_masked_parts(text, shown_text)))
+        parts = find_masked_parts(text, shown_text, is_secret=lambda part: self.mask_value(part) == MASK)
+        return list(filter(None, parts))
 
     def _is_sensitive(self, name: Any) -> bool:
         return name not in self._not_secret and self._redact({name: "x"})[name] != "x"
@@ -86,16 +90,24 @@ def _match_any_spelling(char: str) -> str:
     return f"(?:(?i:{encoded})|{re.escape(char)}{plus})"
 
 
-def find_masked_parts(text: str, shown_text: str) -> list[str]:
-    """Return what the masks stand for. If the rest differs too, any part of *text* may be secret."""
+def find_masked_parts(
+    text: str, shown_text: str, is_secret: Callable[[str], bool] = lambda part: True
+) -> list[str]:
+    """Return what the masks stand for. If the rest differs too, any part of *text* may be secret.
+
+    :param is_secret: Recognizes a whole secret, which may contain the text that follows its mask.
+    """
     prefix, *separators, suffix = shown_text.split(MASK)
     if not (text.startswith(prefix) and text.endswith(suffix)):
         return [] if MASK in text else [text]
     rest = text.removeprefix(prefix).removesuffix(suffix)
     secrets = []
     for separator in filter(None, separators):
-        secret, _, rest = rest.partition(separator)
-        secrets.append(secret)
+        ends = (match.start() for match in re.finditer(re.escape(separator), rest))
+        first_end = len(rest.partition(separator)[0])
+        end = next((end for end in islice(ends, _MAX_SEPARATORS) if is_secret(rest[:end])), first_end)
+        secrets.append(rest[:end])
+        rest = rest[end + len(separator) :]
     return [secret.strip("*") for secret in (*secrets, rest)]  # Markdown has asterisks of its own.
 
 
