@@ -47,6 +47,8 @@ PRIVATE_FILES = (
     "env/pyvenv.cfg",
     "env/lib.py",
     ".mypy_cache/a.json",
+    ".idea/workspace.xml",
+    "shop/.DS_Store",
 )
 CREDENTIALS = {
     "prod.env",
@@ -131,8 +133,8 @@ class ProjectTest(unittest.TestCase):
         (self.project / "settings").symlink_to(".env")
         (self.project / "loop").symlink_to(".")
         for name in ("shop", "shop.pyz"):
-            first = self.pack(name)[0].read_bytes()
-            bundle, messages = self.pack(name)
+            first = self.pack(name, "--include=generated.py")[0].read_bytes()
+            bundle, messages = self.pack(name, "--include=generated.py")
             self.assertEqual(bundle.read_bytes(), first)
             names = set(zipfile.ZipFile(io.BytesIO(first)).namelist()) - {
                 "__main__.py",
@@ -141,20 +143,42 @@ class ProjectTest(unittest.TestCase):
             expected = {"shop/", "shop/__init__.py", "shop/rates.py", "shop/rate.txt", "tasks.py"}
             self.assertEqual(names, expected | {".gitignore", "generated.py"})
             self.assertIn("left out: .env, .git/", messages)
-            self.assertIn("Git ignores: generated.py\n", messages)
             self.assertEqual(self.finish(self.start(bundle)), "first 1.5")
 
-    def test_hidden_files_are_named_and_links_stay_within_what_is_packed(self):
+    def test_hidden_and_ignored_files_need_a_decision(self):
+        """The printed options leave out exactly those, and the usual files of tools need none."""
+        for name in (".github/workflows/ci.yml", "shop/.gitkeep", "shop.egg-info/PKG-INFO", "dags/shop.py"):
+            self.write(name, "")
+        self.write(".gitignore", "local.*\n/data/\n/dags/\n*.egg-info\n")
+        public_files = {name: self.list_packed(name=name)[0] for name in ("shop", "shop.pyz")}
+        private_files = {".tool/config", "shop/local.py", "shop/local.yaml", "data/a b/1.csv", "data/2.csv"}
+        for name in private_files:
+            self.write(name, "")
+        for name, files in public_files.items():
+            messages = self.pack(name, code=1)[1]
+            excludes = shlex.split(re.findall(r"--exclude .*", messages)[0])
+            self.assertEqual(excludes[1::2], [".tool/", "data/", "shop/local.py", "shop/local.yaml"])
+            self.assertEqual(self.list_packed(*excludes, name=name)[0], files)
+            includes = [option.replace("--exclude", "--include") for option in excludes]
+            self.assertEqual(self.list_packed(*includes, name=name)[0], files | private_files)
+
+    def test_the_name_of_the_project_makes_no_file_a_credential(self):
+        """A folder of that name inside the project does."""
+        self.project = self.project.rename(self.root / "secrets")
+        for name in ("rates.csv", "secrets/db"):
+            self.write(name, "")
+        self.assertEqual(self.list_packed()[0] & {"rates.csv", "secrets/db"}, {"rates.csv"})
+
+    def test_links_stay_within_what_is_packed(self):
         """A link does not lead into a folder that is left out."""
         subprocess.run(["git", "init", "-q", self.project], check=True, env=self.env)
-        for name in (".tool/config", "data/rates.csv", ".git/objects/a"):
+        for name in ("data/rates.csv", ".git/objects/a"):
             self.write(name, "")
         (self.project / "shop" / "data").symlink_to("../data")
         (self.project / "objects").symlink_to(".git/objects")
-        bundle, messages = self.pack("shop")
+        bundle, _ = self.pack("shop")
         names = zipfile.ZipFile(io.BytesIO(bundle.read_bytes())).namelist()
         self.assertEqual(("shop/data/rates.csv" in names, "objects/a" in names), (True, False))
-        self.assertIn("hidden files: .tool/config\n", messages)
 
     def test_project_without_own_imports_is_one_file(self):
         """A data file that it names gets a warning."""
@@ -171,14 +195,13 @@ class ProjectTest(unittest.TestCase):
             self.write(name, "")
         self.write(".gitignore", "*")
         for name in ("shop", "shop.pyz"):
-            files, messages = self.list_packed(name=name)
+            files, messages = self.list_packed("--include=*", name=name)
             self.assertEqual(files & (CREDENTIALS | kept), kept)
-            self.assertRegex(messages, r"Git ignores: .*12 files in data/.*zz.bin")
             options = shlex.split(" ".join(re.findall(r"--include .*", messages)))
-            self.assertEqual(self.list_packed(*options, name=name)[0], files | CREDENTIALS)
+            self.assertEqual(self.list_packed("--include=*", *options, name=name)[0], files | CREDENTIALS)
             wildcards = [f"--include={pattern}" for pattern in ("*", ".env*", ".envs/*", ".dlt")]
             self.assertEqual(self.list_packed(*wildcards, name=name)[0], files)
-        self.assertIn(".env", self.list_packed("--include=.env")[0])
+        self.assertIn(".env", self.list_packed("--include=*", "--include=.env")[0])
 
     def test_credentials_are_found_behind_links_and_in_other_repositories(self):
         """Git's list for the project has neither."""

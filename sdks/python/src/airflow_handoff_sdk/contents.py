@@ -5,12 +5,20 @@ from __future__ import annotations
 import os
 import shlex
 from collections.abc import Iterator
+from pathlib import PurePosixPath
 
 from airflow_handoff_sdk.project import Patterns, Selection, matches_patterns
 
 _MAX_LEFT_OUT_NAMES = 10
 _MAX_LARGEST_FOLDERS = 5
-_USUAL_HIDDEN_FILES = (".gitignore", ".gitattributes", ".gitkeep", ".python-version")
+#: The settings of development tools and the output of builds, which are not private even if Git ignores them.
+_HARMLESS_NAMES = (
+    *(".gitignore", ".gitattributes", ".gitkeep", ".gitmodules", ".python-version", ".editorconfig"),
+    *(".dockerignore", ".airflowignore", ".pre-commit-config.yaml", ".flake8", ".pylintrc", ".coveragerc"),
+    *(".ruff.toml", ".gitlab-ci.yml", ".github", "*.egg-info"),
+)
+#: The folders that Handoff's commands write, and that a new project's ``.gitignore`` lists.
+_OUTPUT_FOLDERS = ("bundles", "dags")
 #: Files that a task is unlikely to read, in lowercase.
 _NOT_DATA = (
     *("*.py", "*.pyi", ".*", "*/.*", "tests", "*.egg-info", "readme*", "license", "license.*", "changelog*"),
@@ -25,13 +33,36 @@ def describe_project_bundle(selection: Selection) -> Iterator[str]:
         names = ", ".join(selection.left_out[:_MAX_LEFT_OUT_NAMES])
         yield f"left out: {names}" + (f" and {rest} more" if rest > 0 else "")
     yield from _describe_credentials(selection.credentials)
-    unasked = sorted(set(selection.files) - set(selection.included))
-    hidden = [name for name in unasked if "/." in f"/{name}" and not name.endswith(_USUAL_HIDDEN_FILES)]
-    if hidden:
-        yield f"warning: the bundle has hidden files: {_summarize_files(hidden)}"
-    ignored = sorted(set(selection.ignored) - set(selection.included))
-    if ignored:
-        yield f"warning: the bundle has files that Git ignores: {_summarize_files(ignored)}"
+
+
+def describe_undecided_files(selection: Selection) -> str | None:
+    """Return the error for files that may be private or needed, such as local settings or generated code."""
+    hidden = {name for name in selection.files if "/." in f"/{name}"}
+    unasked = (hidden | set(selection.ignored)) - set(selection.included)
+    undecided = {name for name in unasked if not _is_harmless(name)}
+    if not undecided:
+        return None
+    paths = _merge_into_folders(undecided, set(selection.files) - undecided)
+    return (
+        f"these files are hidden or ignored by Git, so they may be private: {', '.join(paths)}\n"
+        f"to leave them out, add {_format_options('--exclude', paths)}\n"
+        "to pack one that the tasks need, use --include for it instead"
+    )
+
+
+def _is_harmless(name: str) -> bool:
+    is_tool_file = any(matches_patterns(part, _HARMLESS_NAMES) for part in name.split("/"))
+    return is_tool_file or matches_patterns(name, _OUTPUT_FOLDERS)
+
+
+def _merge_into_folders(files: set[str], other_files: set[str]) -> list[str]:
+    """Replace each file with its highest folder that has none of the other files."""
+    shared = {folder for name in other_files for folder in PurePosixPath(name).parents}
+    paths = set()
+    for name in files:
+        folders = [folder for folder in PurePosixPath(name).parents if folder.name and folder not in shared]
+        paths.add(f"{folders[-1]}/" if folders else name)
+    return sorted(paths)
 
 
 def describe_module_bundle(selection: Selection, entry: str, mentioned: list[str]) -> Iterator[str]:

@@ -140,12 +140,19 @@ def _describe_member(name: str, mode: int) -> ZipInfo:
     return member
 
 
+def _check_project_files(selection: Selection) -> None:
+    """Say what is left out, and fail if the author must decide on some files."""
+    _report(*contents.describe_project_bundle(selection))
+    if problem := contents.describe_undecided_files(selection):
+        raise PackError(problem)
+
+
 def _pack_folder_as_archive(folder: Path, entry: str, selection: Selection, scratch: Path) -> Path:
+    _check_project_files(selection)
     _check_size(folder, selection.files, _MAX_ARCHIVE_GIB)
     generated = {} if entry == "__main__.py" else {"__main__.py": f"import {Path(entry).stem}\n"}
     bundle = scratch / f"{folder.resolve().name}.pyz"
     _write_archive(bundle, folder, [name for name in selection.files if name != ARCHIVE_MANIFEST], generated)
-    _report(*contents.describe_project_bundle(selection))
     _import_tasks(lambda: load(str(bundle), may_be_replaced=False), bundle, folder / entry)
     with ZipFile(bundle, "a") as packed:
         packed.writestr(_describe_member(ARCHIVE_MANIFEST, 0o644), render_manifest(folder.resolve().name))
@@ -157,7 +164,7 @@ def _pack_folder_as_executable(folder: Path, entry: str, selection: Selection, s
     source = (folder / entry).read_bytes()
     tree = ast.parse(source, str(folder / entry))
     if imports_own_modules(tree, entry, selection.files):
-        _report(*contents.describe_project_bundle(selection))
+        _check_project_files(selection)
         return _pack_files_as_executable(folder, entry, selection.files, scratch)
     mentioned = find_mentioned_files(tree, selection.files)
     _report(*contents.describe_module_bundle(selection, entry, mentioned))

@@ -17,6 +17,8 @@ ARCHIVE_MANIFEST = "airflow-metadata.yaml"
 ENTRY_FILES = ("tasks.py", "main.py")
 _VERSION_CONTROL = (".git", ".hg", ".svn", ".bzr", ".jj")
 _CACHES = ("__pycache__", ".pytest_cache", ".mypy_cache", ".ruff_cache", ".hypothesis", ".tox", ".nox")
+#: What editors and file managers keep in a project. It can have the passwords of run configurations.
+_EDITOR_FILES = (".idea", ".vscode", ".ipynb_checkpoints", ".DS_Store")
 #: A folder with one of these is a virtual environment or a cache.
 _MARKERS = ("pyvenv.cfg", "conda-meta", "CACHEDIR.TAG")
 _SETTINGS_SUFFIXES = ("json", "toml", "yaml", "yml", "ini", "csv", "txt")
@@ -76,7 +78,7 @@ def select_files(project: Path, output: Path, patterns: Patterns) -> Selection:
     found, left_out = _walk_project(project, output, patterns)
     included = {name for name in found if _is_included(project, name, patterns)}
     ignored = find_ignored_files(project, found)
-    credentials = {name for name in set(found) - included if is_credential(project / name)}
+    credentials = {name for name in set(found) - included if is_credential(project, name)}
     return Selection(
         files=[name for name in found if name not in credentials],
         included=sorted(included),
@@ -92,11 +94,15 @@ def matches_patterns(name: str, patterns: tuple[str, ...]) -> bool:
     return any(pattern in (path, ".") or fnmatchcase(path, pattern) for pattern in patterns for path in paths)
 
 
-def is_credential(path: Path) -> bool:
+def is_credential(project: Path, name: str) -> bool:
     """Return whether a file, or the target of this link, is named like credentials or has a private key."""
+    path = project / name
     if path.suffix == ".py":  # A program cannot run without its modules.
         return False
-    files = [Path(str(file).lower()) for file in (path, path.resolve())]
+    target = path.resolve()
+    if project.resolve() in target.parents:  # The name of the project's own folder says nothing.
+        target = target.relative_to(project.resolve())
+    files = [Path(name.lower()), Path(str(target).lower())]
     if any(file.match(pattern) for file in files for pattern in CREDENTIAL_NAMES):
         return True
     is_small_file = path.is_file() and path.stat().st_size <= _MAX_KEY_FILE_BYTES
@@ -132,14 +138,14 @@ def _is_included(project: Path, name: str, patterns: Patterns) -> bool:
     """Return whether ``--include`` asks for a file. One that may be secret needs its exact path."""
     if name in patterns.include:
         return True
-    if not matches_patterns(name, patterns.include) or is_credential(project / name):
+    if not matches_patterns(name, patterns.include) or is_credential(project, name):
         return False
     return not any(_is_private(project / path) for path in (Path(name), *Path(name).parents) if path.name)
 
 
 def _is_project_path(path: Path, ancestors: tuple[Path, ...]) -> bool:
-    """Return False for ``.env*``, version control, virtual environments, caches and bundles."""
-    if _is_private(path):
+    """Return False for ``.env*``, version control, editors' files, environments, caches and bundles."""
+    if _is_private(path) or path.name in _EDITOR_FILES:
         return False
     if path.is_dir():
         return _is_project_folder(path, ancestors)
