@@ -2,21 +2,26 @@
 
 from __future__ import annotations
 
+import functools
+import operator
 from collections.abc import Iterator
 from typing import Any
 
 from airflow_handoff._request.once import OnceResult, TypePaths
 from airflow_handoff.compat import secrets
-from airflow_handoff.hitl.fields.base import Path
 
 #: The entry among a result's types for its secrets. Each is the path of a text, a start and an end.
 _SECRET = "secret"  # noqa: S105
+#: The last step of a path that leads to a dictionary's key instead of its value.
+_KEY = None
+
+_Path = tuple[str | int | None, ...]
 
 
 def record_secrets(result: OnceResult) -> OnceResult:
     """Return the result with one place of each secret that this process knows."""
     masker = secrets.build_task_masker()
-    places: dict[str, list[str | int]] = {}
+    places: dict[str, list[Any]] = {}
     for path, text in _iter_texts(result.value, ()):
         for secret in masker.find_secrets(text):
             start = text.index(secret)
@@ -26,20 +31,22 @@ def record_secrets(result: OnceResult) -> OnceResult:
     return result._replace(types={**result.types, _SECRET: list(places.values())})
 
 
-def _iter_texts(value: object, path: Path) -> Iterator[tuple[Path, str]]:
+def _iter_texts(value: object, path: _Path) -> Iterator[tuple[_Path, str]]:
     if isinstance(value, str):
         yield path, value
-    elif isinstance(value, dict | list):
-        for step, item in value.items() if isinstance(value, dict) else enumerate(value):
-            yield from _iter_texts(item, (*path, step))
+    elif isinstance(value, dict):
+        for key, item in value.items():
+            yield (*path, key, _KEY), key
+            yield from _iter_texts(item, (*path, key))
+    elif isinstance(value, list):
+        for index, item in enumerate(value):
+            yield from _iter_texts(item, (*path, index))
 
 
 def mask_recorded_secrets(result: OnceResult) -> TypePaths:
     """Make the secrets of a result known to this process, and return its other types."""
     types = dict(result.types)
     for *path, start, end in types.pop(_SECRET, ()):
-        text: Any = result.value
-        for step in path:
-            text = text[step]
+        text = path[-2] if path[-1:] == [_KEY] else functools.reduce(operator.getitem, path, result.value)
         secrets.mask_in_logs(text[start:end])
     return types
