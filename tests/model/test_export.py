@@ -218,7 +218,7 @@ def test_download_has_the_requests_of_the_page(airflow, monkeypatch):
     for is_deleted in (False, True):
         searches = [
             ({}, "SSTT"),
-            ({"text": "12005"}, "SS" if is_deleted else "SSTT"),  # A deleted run has only its last values.
+            ({"text": "12005"}, "SSTT"),
             ({"approver": "cleo"}, "TT"),
         ]
         for query, runs in [*searches, ({"approver": "ada ex"}, "SS"), ({"approver": "dan"}, "")]:
