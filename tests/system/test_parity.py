@@ -36,12 +36,12 @@ EXPECTED: dict[str, dict[str, Any]] = {
 STUB_DIFFERENCES = {
     "callback": ("success", "on_success_callback"),
     "outputs": ("success", "multiple_outputs"),
-    "template": ("success", "@task.runtime"),
+    "template": ("failed", "does not render the templates"),
 }
 #: Airflow 3.3 passes no arguments to a stub.
 WITHOUT_ARGUMENTS = {
     "backend_argument": ("failed", "argument is missing|missing field|passes no arguments"),
-    "template": ("failed", "Python tasks only: arguments"),
+    "template": ("failed", "does not pass the arguments"),
     "group_argument": ("failed", "argument is missing|missing field|passes no arguments"),
 }
 #: Airflow 3.2 and 3.3 pass the result of a group with one instance as a value instead of a list.
