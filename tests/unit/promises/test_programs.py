@@ -11,10 +11,10 @@ from tests.unit.promises import surface
 
 from airflow_handoff.compat.versions import HAS_NATIVE_DAGS
 
-#: Lines of ``public.txt`` that no longer hold, each with the news fragment that has its upgrade step.
-#: A release empties this.
+#: Lines of ``public.txt`` that no longer hold, each with the name by which its upgrade step calls it.
+#: Empty this when you write ``public.txt`` again.
 REMOVED: dict[str, str] = {
-    "airflow_handoff.exceptions: AnswerRefused": "answer-refused",
+    "airflow_handoff.exceptions: AnswerRefused": "airflow_handoff.exceptions.AnswerRefused",
 }
 #: How a line begins that says how something in Python is called.
 CALL = re.compile(r"[\w.]+(?=\()")
@@ -72,9 +72,11 @@ def test_nothing_public_is_missing() -> None:
 
 
 def test_each_removal_has_an_upgrade_step() -> None:
-    """It becomes part of the changelog."""
-    fragments = {file.name for file in (surface.ROOT / "newsfragments").iterdir()}
-    assert {f"+{name}.upgrade.md" for name in REMOVED.values()} <= fragments
+    """It is a news fragment until the release moves it into the changelog."""
+    steps = [file.read_text("utf-8") for file in (surface.ROOT / "newsfragments").glob("*.upgrade.md")]
+    newest_version = (surface.ROOT / "CHANGELOG.md").read_text("utf-8").split("\n## ")[1]
+    steps += [section for section in newest_version.split("\n### ") if section.startswith("Upgrade steps")]
+    assert [name for name in REMOVED.values() if f"`{name}`" not in "".join(steps)] == []
 
 
 @pytest.mark.skipif(not HAS_NATIVE_DAGS, reason="once is enough: with the newest Airflow")
