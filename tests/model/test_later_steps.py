@@ -1,4 +1,4 @@
-"""A later step runs for a rejected item exactly if Handoff warns about it."""
+"""A later step runs for a rejected item only with ``none_failed``, and Handoff warns about it."""
 
 from __future__ import annotations
 
@@ -59,31 +59,35 @@ def grouped(rule):
     return lambda: each.expand(item=invoices())
 
 
+RUNS = "pay also runs for the items that 'review' rejects"
+FAILS = "A rejection fails 'review'"
+#: The builder, the warning and the paid items of each shape.
 SHAPES = {
-    "each step over the previous output": (chained, True),
-    "group": (grouped("all_success"), True),
-    "group with one success": (grouped(ONE), True),
-    "same list with one success": (two_steps(ONE), True),
-    "other list with one success": (two_steps(ONE, other_list=True), False),
-    "same list with none_failed": (two_steps("none_failed"), False),
-    "group with none_failed": (grouped("none_failed"), False),
-    "input after the approved results": (back_to_the_input, False),
+    "each step over the previous output": (chained, None, "AC"),
+    "group": (grouped("all_success"), None, "AC"),
+    "group with one success": (grouped(ONE), None, "AC"),
+    "same list with one success": (two_steps(ONE), None, "AC"),
+    "other list with one success": (two_steps(ONE, other_list=True), FAILS, ""),
+    "same list with none_failed": (two_steps("none_failed"), RUNS, "ABC"),
+    "group with none_failed": (grouped("none_failed"), RUNS, "ABC"),
+    "input after the approved results": (back_to_the_input, FAILS, ""),
 }
 
 
 @pytest.mark.parametrize("shape", SHAPES)
 def test_warning_matches_what_runs(airflow, shape):
-    build, is_safe = SHAPES[shape]
+    build, warning, paid = SHAPES[shape]
     with DAG("parsed") as dag:
         build()
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always")
         dag.resolve_template_files()
-    warned = any("pay also runs for the items that 'review' rejects" in str(one.message) for one in caught)
+    messages = " ".join(str(one.message) for one in caught)
+    assert [text for text in (RUNS, FAILS) if text in messages] == ([warning] if warning else [])
 
     run = Payments(airflow, build)
     for index, option in enumerate(("Approve", "Reject", "Approve")):
         run.answer("review", option, index=index)
-    assert sorted(run.paid) == (["A", "C"] if is_safe else ["A", "B", "C"])
-    assert warned != is_safe
-    assert ("pay also runs" in (run.run_note() or "")) != is_safe
+    assert sorted(run.paid) == list(paid)
+    assert (run.state("review", 1) == "failed") == (warning == FAILS)
+    assert ("pay also runs" in (run.run_note() or "")) == (warning == RUNS)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 from datetime import date
 from decimal import Decimal
@@ -300,7 +299,7 @@ def test_a_task_without_revise_keeps_no_draft_and_needs_no_flag(airflow, monkeyp
     monkeypatch.setattr(plugin_calls, "fetch_drafts", lambda *arguments: calls.append(arguments))
     run = Review(airflow, "Draft", required_approvals=2, retries=1, retry_delay=0)
     run.retry("ada")
-    assert "revisions" not in json.dumps(airflow.task_instance(run.dag_id, "review").next_kwargs)
+    assert airflow.task_instance(run.dag_id, "review").next_kwargs["handoff"]["revisions"] is None
     assert run.call("bob", "POST", f"{run.api}/approve/review", approved=False, final=True).is_success
     assert (calls, run.xcom("handoff")["outcome"]) == ([], "rejected")
     assert "final" not in airflow.read_audit_log(run.dag_id) + str(run.xcom("handoff"))

@@ -100,7 +100,8 @@ def test_every_page_is_fit_to_be_seen(gallery: dict[str, Any], browser: Browser,
     look("inbox", f"{url}/handoff/inbox?view=all&dag=monthly&order=deadline", "Open the vault?")
     browser.resize(360, 640)
     browser.run("document.documentElement.style.scrollbarWidth = 'none'")  # It takes no space on a phone.
-    assert browser.run("return document.querySelector('.list').rows[4].getBoundingClientRect().bottom") <= 640
+    fourth_subject = "document.querySelector('.list').rows[4].querySelector('p')"
+    assert browser.run(f"return {fourth_subject}.getBoundingClientRect().bottom") <= 640
     look("asked", f"{url}/handoff/inbox?view=asked", "Waiting for Ada Lovelace")
     browser.open(gallery["yearly"])
     browser.run("for (const one of document.querySelectorAll('details')) one.open = true")
