@@ -499,6 +499,8 @@ class RequestRunner:
         from airflow_handoff._request import timers
 
         self.log_progress(state)
+        if timers.would_void_saved_answer(self.context["ti"], state, decision):
+            self.open_and_suspend(state, notifiers=(), write=False)  # Airflow then delivers that answer.
         previous_rules = state.policy
         state = self.refresh_assignees(transitions.clear_progress(state))
         state = timers.retry_deliveries(self.notifications, state, decision, now)

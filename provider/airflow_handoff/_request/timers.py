@@ -7,6 +7,7 @@ from typing import Any
 
 from airflow.sdk.timezone import utcnow
 
+from airflow_handoff._airflow import plugin_calls
 from airflow_handoff._request import suspend, telemetry
 from airflow_handoff._request.notify import Notifications
 from airflow_handoff.hitl.approvers import list_users_at_level
@@ -37,16 +38,25 @@ def send_reminder(
     )
 
 
+def would_void_saved_answer(ti: Any, state: RequestState, decision: Decision) -> bool:
+    """Return whether a step would replace the assignees while the row has an answer that is not counted."""
+    if not (isinstance(decision, Escalate) and _replaces_assignees(state, decision)):
+        return False
+    return bool(plugin_calls.fetch_unprocessed_answers(ti).get("is_in_row"))
+
+
+def _replaces_assignees(state: RequestState, decision: Escalate) -> bool:
+    reached_steps = (state.policy or Rules()).levels[state.level : decision.level]
+    return any(step.exclusive and step.people for step in reached_steps)
+
+
 def escalate_request(notifications: Notifications, state: RequestState, decision: Escalate) -> RequestState:
     """Move to the next escalation level and notify its users."""
     now = utcnow()
     steps = range(state.level, decision.level)
     rules = state.policy or Rules()
-    reached_steps = rules.levels[state.level : decision.level]
     # Do not remind users who were replaced by an exclusive step.
-    is_reminder_due = decision.reminders > state.reminders and not any(
-        step.exclusive and step.people for step in reached_steps
-    )
+    is_reminder_due = decision.reminders > state.reminders and not _replaces_assignees(state, decision)
     state = apply_decision(state, decision, now)
     eligible_users = list_users_at_level(rules, decision.level)
     names = [user.name for user in eligible_users] or ["any user"]
