@@ -23,7 +23,7 @@ from pydantic import BaseModel, Field
 from tests.model.channels.markers import MANUAL, SHAPES, USERS, MarkedRequest, read_shown_kinds
 from tests.model.history_pages import open_request_page, read_list_rows
 from tests.model.reviews import Review
-from tests.tiers import list_seeds
+from tests.tiers import list_seeds, mark_full
 
 from airflow_handoff._results import table_proposal
 from airflow_handoff._store import audit_log
@@ -206,8 +206,7 @@ def test_a_corrected_cell_is_masked_before_and_after_the_task_resumes(airflow):
     assert run.paid[0][0]["secret_price"] == 731.25
 
 
-@pytest.mark.full
-@pytest.mark.parametrize("shape", SHAPES)
+@pytest.mark.parametrize("shape", ["private", *mark_full(*(name for name in SHAPES if name != "private"))])
 def test_no_marker_leaks_from_a_revised_draft(tools, shape):
     def revise(context, comment, review):
         return Question(result=review.result)

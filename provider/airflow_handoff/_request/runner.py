@@ -753,7 +753,8 @@ class RequestRunner:
     def run_revision(self, state: RequestState, verdict: Revised) -> RequestState:
         """Return the state for the next round, with a stored draft or a new one from ``revise``."""
         self.log.info("Changes were requested. Starting round %d.", state.round + 1)
-        return self.task._start_next_round(self, state, verdict)
+        next_round = self.task._start_next_round(self, state, verdict)
+        return self.mask_texts(next_round)  # A retry can decide this round without opening it.
 
     def start_round(self, state: RequestState, verdict: Revised, revision: object) -> RequestState:
         """Return the state that asks about what ``revise`` has returned.
