@@ -58,7 +58,7 @@ def test_the_summary_the_next_approver_and_the_finished_page_have_one_descriptio
     finished = run.open("cleo").text.partition("Download")[0]
     for author, text in (("You", summary.text), ("Ada Example", pending), ("Ada Example", finished)):
         assert f"{author} excluded 3 rows of Müller GmbH: Bank details Amount 31.50" in text
-        assert f"{author} changed Due from Jan 2, 2027 to Feb 15, 2027 in 3 rows Amount 31.50" in text
+        assert f"{author} changed Due from Jan 2, 2027 to Feb 15, 2027 in 2 rows Amount 21.00" in text
         assert f"{author} changed N8, Amount: 10.50 → 105.00" in text
     assert "Released 6 of 9 rows. Amount 157.50" in finished
 
