@@ -47,6 +47,11 @@ def mask_recorded_secrets(result: OnceResult) -> TypePaths:
     """Make the secrets of a result known to this process, and return its other types."""
     types = dict(result.types)
     for *path, start, end in types.pop(_SECRET, ()):
-        text = path[-2] if path[-1:] == [_KEY] else functools.reduce(operator.getitem, path, result.value)
-        secrets.mask_in_logs(text[start:end])
+        secrets.mask_in_logs(_get_text(result.value, path)[start:end])
     return types
+
+
+def _get_text(value: Any, path: list[Any]) -> Any:
+    if path[-1:] == [_KEY]:
+        return path[-2]
+    return functools.reduce(operator.getitem, path, value)
