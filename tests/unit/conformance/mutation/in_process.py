@@ -40,12 +40,13 @@ class InProcessHost:
         self._run = run
         self._suite_errors = []
         self._unread = bytearray()
-        self.phase = Phase.RUNNING
+        self.phase = Phase.PREPARED
         self.exit_code = self.exited_at = self.failure = None
         self.is_output_cut = False
 
     def launch(self, command, environment, directory, **options):
         """Prepare the modules through which the program reaches its surroundings."""
+        self.phase = Phase.RUNNING
         sockets = {
             1: SimpleNamespace(sendall=partial(self._deliver, self._run.receive_comm), recv=self._receive),
             2: SimpleNamespace(sendall=partial(self._deliver, self._run.receive_logs)),
