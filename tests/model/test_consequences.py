@@ -24,6 +24,7 @@ from airflow_handoff._lint.dag import CheckedDag
 from airflow_handoff._lint.prediction import ANY_ANSWER
 from airflow_handoff._lint.tasks import is_request
 from airflow_handoff.operators import hitl
+from airflow_handoff.operators.summary import ApprovalSummaryOperator
 
 SEED, COUNT = int(os.environ.get("HANDOFF_SEED", "1")), int(os.environ.get("HANDOFF_PLANS", "30"))
 TIMEOUT = {"response_timeout": timedelta(hours=9)}
@@ -112,6 +113,11 @@ def end_requests(airflow, dag_id, random):
             yield key, option, prediction.options[option]
 
 
+def can_reject(node):
+    """Return whether a task that has run can end in another state than success."""
+    return is_request(node) or isinstance(node, ApprovalSummaryOperator)
+
+
 def check_run(airflow, dag_id, seed, moved_ids=()):
     """Finish a run, and compare it with the predictions.
 
@@ -136,7 +142,7 @@ def check_run(airflow, dag_id, seed, moved_ids=()):
                 assert count > 0 if name in claim.running else count < 3, context
                 continue
             for ti in (ti for ti in own if min(index, ti.map_index) < 0 or ti.map_index == index):
-                has_run = ti.state == "success" or (ti.pid is not None and is_request(dag.get_task(name)))
+                has_run = ti.state == "success" or (ti.pid is not None and can_reject(dag.get_task(name)))
                 assert has_run == (name in claim.running), context
                 assert name not in claim.skipped or ti.state == "skipped", context
 

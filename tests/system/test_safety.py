@@ -222,7 +222,7 @@ def test_teams_cannot_reach_each_others_requests(smtp):
 
         airflow.pause_all(["safety_callback"])
         run = Run(airflow, "callback")
-        assert airflow.client("alice").post(f"{run.path}/callbacks/ask", json={"payload": 42}).json()["held"]
+        assert airflow.client().post(f"{run.path}/callbacks/ask", json={"payload": 42}).json()["held"]
         [queue] = airflow.get("variables", variable_key_pattern="handoff_callback")["variables"]
         edit = {"key": queue["key"], "value": "[]"}
         assert bob.patch(f"/api/v2/variables/{queue['key']}", json=edit).status_code == 403
