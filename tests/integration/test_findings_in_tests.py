@@ -54,7 +54,7 @@ def run_module(tmp_path):
 def test_pytest_lists_the_findings(run_module):
     """They are not Python warnings, and they reach the controller of pytest-xdist."""
     output = run_module("pytest -n 1 -p no:asyncio -W error::UserWarning").stdout
-    assert "dags/team/expense.py: missing-output: pay does not wait for approve" in output
+    assert "dags/team/expense.py: missing-output: pay will fail" in output
 
 
 def test_the_command_prints_the_findings(run_module):
