@@ -11,20 +11,20 @@ import pytest
 pytestmark = pytest.mark.full
 DAG_FILE = """
 from airflow.sdk import DAG, task
-from airflow_handoff.operators.hitl import ApprovalOperator
+from airflow_handoff.operators.hitl import HITLOperator
 from wording import SUBJECT
 
 @task
-def pay(answer): ...
+def pay(): ...
 
 with DAG("expense"):
-    pay(ApprovalOperator(task_id="approve", subject=SUBJECT))
+    HITLOperator(task_id="approve", subject=SUBJECT, options=["Approve", "Reject"]) >> pay()
 """
 TEST_FILE = """
 def test_expense(human):
     human.will("approve", "Approve")
     run = human.run("dags/team/expense.py")
-    assert [finding.name for finding in run.findings] == ["missing-output"]
+    assert [finding.name for finding in run.findings] == ["ignored-answer"]
 """
 
 
@@ -54,11 +54,11 @@ def run_module(tmp_path):
 def test_pytest_lists_the_findings(run_module):
     """They are not Python warnings, and they reach the controller of pytest-xdist."""
     output = run_module("pytest -n 1 -p no:asyncio -W error::UserWarning").stdout
-    assert "dags/team/expense.py: missing-output: pay will fail" in output
+    assert "dags/team/expense.py: ignored-answer: " in output
 
 
 def test_the_command_prints_the_findings(run_module):
     """They are on stderr, and in the JSON."""
     done = run_module("airflow_handoff.cli test dags/team/expense.py --answers answers.yaml --quiet --json")
-    assert "missing-output" in done.stderr
-    assert [finding["task_id"] for finding in json.loads(done.stdout)["findings"]] == ["pay"]
+    assert "ignored-answer" in done.stderr
+    assert [finding["task_id"] for finding in json.loads(done.stdout)["findings"]] == ["approve"]
