@@ -151,6 +151,7 @@ class ProjectTest(unittest.TestCase):
             self.write(name, "")
         self.write(".gitignore", "local.*\n/data/\n/dags/\n*.egg-info\n")
         public_files = {name: self.list_packed(name=name)[0] for name in ("shop", "shop.pyz")}
+        self.assertNotIn("dags/shop.py", public_files["shop"] | public_files["shop.pyz"])
         private_files = {".tool/config", "shop/local.py", "shop/local.yaml", "data/a b/1.csv", "data/2.csv"}
         for name in private_files:
             self.write(name, "")

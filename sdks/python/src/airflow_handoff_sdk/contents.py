@@ -17,8 +17,6 @@ _HARMLESS_NAMES = (
     *(".dockerignore", ".airflowignore", ".pre-commit-config.yaml", ".flake8", ".pylintrc", ".coveragerc"),
     *(".ruff.toml", ".gitlab-ci.yml", ".github", "*.egg-info"),
 )
-#: The folders that Handoff's commands write, and that a new project's ``.gitignore`` lists.
-_OUTPUT_FOLDERS = ("bundles", "dags")
 #: Files that a task is unlikely to read, in lowercase.
 _NOT_DATA = (
     *("*.py", "*.pyi", ".*", "*/.*", "tests", "*.egg-info", "readme*", "license", "license.*", "changelog*"),
@@ -51,8 +49,7 @@ def describe_undecided_files(selection: Selection) -> str | None:
 
 
 def _is_harmless(name: str) -> bool:
-    is_tool_file = any(matches_patterns(part, _HARMLESS_NAMES) for part in name.split("/"))
-    return is_tool_file or matches_patterns(name, _OUTPUT_FOLDERS)
+    return any(matches_patterns(part, _HARMLESS_NAMES) for part in name.split("/"))
 
 
 def _merge_into_folders(files: set[str], other_files: set[str]) -> list[str]:

@@ -141,7 +141,7 @@ def _describe_member(name: str, mode: int) -> ZipInfo:
 
 
 def _check_project_files(selection: Selection) -> None:
-    """Say what is left out, and fail if the author must decide on some files."""
+    """Report the omitted files, and fail if a hidden or ignored one is neither included nor excluded."""
     _report(*contents.describe_project_bundle(selection))
     if problem := contents.describe_undecided_files(selection):
         raise PackError(problem)

@@ -19,6 +19,8 @@ _VERSION_CONTROL = (".git", ".hg", ".svn", ".bzr", ".jj")
 _CACHES = ("__pycache__", ".pytest_cache", ".mypy_cache", ".ruff_cache", ".hypothesis", ".tox", ".nox")
 #: What editors and file managers keep in a project. It can have the passwords of run configurations.
 _EDITOR_FILES = (".idea", ".vscode", ".ipynb_checkpoints", ".DS_Store")
+#: The folders that Handoff's commands write, and that a new project's ``.gitignore`` lists.
+_OUTPUT_FOLDERS = ("bundles", "dags")
 #: A folder with one of these is a virtual environment or a cache.
 _MARKERS = ("pyvenv.cfg", "conda-meta", "CACHEDIR.TAG")
 _SETTINGS_SUFFIXES = ("json", "toml", "yaml", "yml", "ini", "csv", "txt")
@@ -79,12 +81,14 @@ def select_files(project: Path, output: Path, patterns: Patterns) -> Selection:
     included = {name for name in found if _is_included(project, name, patterns)}
     ignored = find_ignored_files(project, found)
     credentials = {name for name in set(found) - included if is_credential(project, name)}
+    outputs = {name for name in ignored - included - credentials if matches_patterns(name, _OUTPUT_FOLDERS)}
+    omitted = credentials | outputs
     return Selection(
-        files=[name for name in found if name not in credentials],
+        files=[name for name in found if name not in omitted],
         included=sorted(included),
-        ignored=sorted(ignored - credentials),
+        ignored=sorted(ignored - omitted),
         credentials=sorted(credentials),
-        left_out=left_out,
+        left_out=[*left_out, *sorted(outputs)],
     )
 
 
