@@ -153,12 +153,14 @@ class ProjectTest(unittest.TestCase):
         public_files = {name: self.list_packed(name=name)[0] for name in ("shop", "shop.pyz")}
         self.assertNotIn("dags/shop.py", public_files["shop"] | public_files["shop.pyz"])
         private_files = {".tool/config", "shop/local.py", "shop/local.yaml", "data/a b/1.csv", "data/2.csv"}
+        private_files |= {".github/local.yaml"}
         for name in private_files:
             self.write(name, "")
         for name, files in public_files.items():
             messages = self.pack(name, code=1)[1]
             excludes = shlex.split(re.findall(r"--exclude .*", messages)[0])
-            self.assertEqual(excludes[1::2], [".tool/", "data/", "shop/local.py", "shop/local.yaml"])
+            expected = [".github/local.yaml", ".tool/", "data/", "shop/local.py", "shop/local.yaml"]
+            self.assertEqual(excludes[1::2], expected)
             self.assertEqual(self.list_packed(*excludes, name=name)[0], files)
             includes = [option.replace("--exclude", "--include") for option in excludes]
             self.assertEqual(self.list_packed(*includes, name=name)[0], files | private_files)

@@ -11,12 +11,14 @@ from airflow_handoff_sdk.project import Patterns, Selection, matches_patterns
 
 _MAX_LEFT_OUT_NAMES = 10
 _MAX_LARGEST_FOLDERS = 5
-#: The settings of development tools and the output of builds, which are not private even if Git ignores them.
-_HARMLESS_NAMES = (
+#: The settings of development tools, which are hidden but not private, unless Git ignores them.
+_SETTINGS_NAMES = (
     *(".gitignore", ".gitattributes", ".gitkeep", ".gitmodules", ".python-version", ".editorconfig"),
     *(".dockerignore", ".airflowignore", ".pre-commit-config.yaml", ".flake8", ".pylintrc", ".coveragerc"),
-    *(".ruff.toml", ".gitlab-ci.yml", ".github", "*.egg-info"),
+    *(".ruff.toml", ".gitlab-ci.yml", ".github"),
 )
+#: What tools write into every project, and Git usually ignores.
+_GENERATED_NAMES = ("*.egg-info", ".python-version")
 #: Files that a task is unlikely to read, in lowercase.
 _NOT_DATA = (
     *("*.py", "*.pyi", ".*", "*/.*", "tests", "*.egg-info", "readme*", "license", "license.*", "changelog*"),
@@ -36,8 +38,9 @@ def describe_project_bundle(selection: Selection) -> Iterator[str]:
 def describe_undecided_files(selection: Selection) -> str | None:
     """Return the error for files that may be private or needed, such as local settings or generated code."""
     hidden = {name for name in selection.files if "/." in f"/{name}"}
-    unasked = (hidden | set(selection.ignored)) - set(selection.included)
-    undecided = {name for name in unasked if not _is_harmless(name)}
+    unknown = {name for name in hidden if not _is_inside(name, _SETTINGS_NAMES)}
+    ignored = {name for name in selection.ignored if not _is_inside(name, _GENERATED_NAMES)}
+    undecided = (unknown | ignored) - set(selection.included)
     if not undecided:
         return None
     paths = _merge_into_folders(undecided, set(selection.files) - undecided)
@@ -48,8 +51,8 @@ def describe_undecided_files(selection: Selection) -> str | None:
     )
 
 
-def _is_harmless(name: str) -> bool:
-    return any(matches_patterns(part, _HARMLESS_NAMES) for part in name.split("/"))
+def _is_inside(name: str, patterns: tuple[str, ...]) -> bool:
+    return any(matches_patterns(part, patterns) for part in name.split("/"))
 
 
 def _merge_into_folders(files: set[str], other_files: set[str]) -> list[str]:
