@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import json
+from datetime import timedelta
 from urllib.parse import quote
 
 import pytest
@@ -15,6 +16,7 @@ from tests.model.roles import add_user
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL
 from tests.model.test_complete_record import RETRY, Asking
+from tests.model.test_timeout_rule import time_out
 
 from airflow_handoff.compat.versions import HAS_AUDIT_LOGS_ALL, get_airflow_version
 from airflow_handoff.decorators import Question, ask, once, task
@@ -126,6 +128,22 @@ def test_a_role_without_xcoms_reads_no_password_of_a_vote(airflow):
         url.split("?")[0] for url in find_text(run, "admin", "typed-4711")
     }
     assert find_text(run, "no_xcoms", "typed-4711") == []
+
+
+@pytest.mark.compat
+@pytest.mark.usefixtures("no_xcoms")
+@pytest.mark.parametrize(("name", "schema"), [("code", {"format": "password"}), ("api_key", {})])
+def test_a_role_without_xcoms_reads_no_password_that_a_timeout_submits(airflow, name, schema):
+    form = {name: Param("initial-4711", type="string", **schema)}
+    arguments = {"defaults": "Approve", "response_timeout": timedelta(hours=1), "assigned_users": ["ada"]}
+    run = Asking(
+        airflow, lambda: ApprovalOperator(task_id="review", subject="Pay?", params=form, **arguments)
+    )
+    assert find_text(run, "admin", "initial-4711")
+    assert find_text(run, "no_xcoms", "initial-4711") == []
+    time_out(run)
+    result = run.xcom("return_value")
+    assert (result["timedout"], result["params_input"]) == (True, {name: "initial-4711"})
 
 
 @pytest.fixture

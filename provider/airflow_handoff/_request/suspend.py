@@ -16,7 +16,7 @@ from airflow_handoff.hitl import transitions
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates
 from airflow_handoff.hitl.policy import needed_approvals
 from airflow_handoff.hitl.question import RESUMES_KEY, Respondent
-from airflow_handoff.hitl.question_parts import CHECKS_STARTS_KEY
+from airflow_handoff.hitl.question_parts import CHECKS_STARTS_KEY, get_default_values
 from airflow_handoff.hitl.state import (
     RequestState,
 )
@@ -94,17 +94,29 @@ def _build_trigger(
 ) -> BaseTrigger:
     from airflow_handoff.triggers.hitl import HITLTrigger
 
-    defaults = list(choose_row_defaults(state) or ()) or None
+    # Airflow shows these arguments to every reader of the task. Without defaults, the trigger needs no form,
+    # and the task applies them itself.
+    defaults = None if _has_secret_values(state) else choose_row_defaults(state)
     return HITLTrigger(
         ti_id=context["ti"].id,
         options=list(state.question.options),
-        # Only defaults need the form, and Airflow shows these arguments to every reader of the task.
         params=dict(params) if defaults else None,
-        defaults=defaults,
+        defaults=defaults or None,
         multiple=state.question.multiple,
         timeout_datetime=state.wakes_at,
         resumed_by_server=resumed_by_server,
     )
+
+
+def _has_secret_values(state: RequestState) -> bool:
+    values = get_default_values(state.question.form)
+    if not values:
+        return False
+    from airflow_handoff.compat.secrets import redact_in_task
+    from airflow_handoff.hitl.masking import build_form_masker
+
+    mask_values = build_form_masker(redact_in_task, state.question.form, state)
+    return bool(mask_values(values) != values)
 
 
 def list_secret_fields(state: RequestState) -> set[str]:
