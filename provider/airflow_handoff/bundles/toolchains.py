@@ -87,8 +87,7 @@ def pack_python(project: Path, python: str, scratch: Path, options: Sequence[str
     try:
         run_tool([*command, *options], scratch, {"PYTHONPATH": search_path})
     except BundleError as error:
-        advice = f"If a package is missing, {PYTHON_VARIABLE} selects another interpreter"
-        raise rejected(project, f"{error.reason}. {advice}") from error
+        raise rejected(project, "it could not be packed, so no bundle was changed") from error
     return bundle
 
 

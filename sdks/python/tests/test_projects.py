@@ -49,6 +49,9 @@ PRIVATE_FILES = (
     ".mypy_cache/a.json",
     ".idea/workspace.xml",
     "shop/.DS_Store",
+    "tasks.py~",
+    "shop/#rates.py#",
+    "shop/.rates.py.swp",
 )
 CREDENTIALS = {
     "prod.env",
@@ -164,6 +167,23 @@ class ProjectTest(unittest.TestCase):
             self.assertEqual(self.list_packed(*excludes, name=name)[0], files)
             includes = [option.replace("--exclude", "--include") for option in excludes]
             self.assertEqual(self.list_packed(*includes, name=name)[0], files | private_files)
+
+    def test_rules_that_cannot_be_read_without_git_fail_the_build(self):
+        """They can be those of a parent folder."""
+        self.env["PATH"] = str(self.root)
+        files = self.list_packed()[0]
+        for folder in (self.root, self.project, self.project / "shop"):
+            (folder / ".gitignore").write_text("*.csv")
+            self.assertIn("install Git, or add --include .", self.pack("shop", code=1)[1])
+            self.assertLessEqual(files, self.list_packed("--include", ".")[0])
+            (folder / ".gitignore").unlink()
+
+    def test_a_link_to_a_hidden_file_needs_a_decision(self):
+        """Unlike a link to another file outside the project."""
+        for name, target in (("notes.txt", ".notes"), ("rates.csv", "rates.csv")):
+            (self.root / target).touch()
+            (self.project / name).symlink_to(self.root / target)
+        self.assertIn("add --exclude notes.txt\n", self.pack("shop", code=1)[1])
 
     def test_the_name_of_the_project_makes_no_file_a_credential(self):
         """A folder of that name inside the project does."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
 import sys
 import venv
@@ -115,8 +116,8 @@ def test_a_run_uses_the_interpreter_of_the_build(capfd):
     (packages,) = Path(".venv").glob("lib/*/site-packages")
     (packages / "vendor_rates.py").write_text("RATE = 7")
     use_factor("vendor_rates.RATE", "import vendor_rates")
-    assert "AIRFLOW_HANDOFF_PYTHON" in run_handoff("bundle", "build").output
-    assert "tasks.py:4: ModuleNotFoundError" in capfd.readouterr().err
+    assert "could not be packed" in run_handoff("bundle", "build").output
+    assert re.search("tasks.py:4: ModuleNotFoundError.*AIRFLOW_HANDOFF_PYTHON", capfd.readouterr().err)
 
     assert run_handoff("bundle", "build", env={"AIRFLOW_HANDOFF_PYTHON": ".venv/bin/python"}).exit_code == 0
     assert "XCom return_value: [7]" in run_task().output

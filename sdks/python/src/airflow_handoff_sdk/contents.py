@@ -37,8 +37,12 @@ def describe_project_bundle(selection: Selection) -> Iterator[str]:
 
 def describe_undecided_files(selection: Selection) -> str | None:
     """Return the error for files that may be private or needed, such as local settings or generated code."""
-    hidden = {name for name in selection.files if "/." in f"/{name}"}
-    unknown = {name for name in hidden if not _is_inside(name, _SETTINGS_NAMES)}
+    if selection.has_unread_rules and not set(selection.included).issuperset(selection.files):
+        return (
+            "Git is not installed, so the private files that .gitignore lists cannot be recognized\n"
+            "install Git, or add --include . if the project has none, as in a fresh checkout"
+        )
+    unknown = {name for name in selection.hidden if not _is_inside(name, _SETTINGS_NAMES)}
     ignored = {name for name in selection.ignored if not _is_inside(name, _GENERATED_NAMES)}
     undecided = (unknown | ignored) - set(selection.included)
     if not undecided:

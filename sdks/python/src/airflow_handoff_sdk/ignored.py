@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import tempfile
 from pathlib import Path
@@ -28,6 +29,14 @@ def find_ignored_files(project: Path, files: list[str]) -> set[str]:
         if ignored & (paths - {project, *project.parents}):
             names.add(name)
     return names
+
+
+def has_unread_rules(project: Path, files: list[str]) -> bool:
+    """Return whether a ``.gitignore`` may apply to *files*, but Git is not installed."""
+    if shutil.which("git") is not None:
+        return False
+    folders = {folder for name in files for folder in (project.resolve() / name).parents}
+    return any(os.path.isfile(folder / ".gitignore") for folder in folders)
 
 
 def _find_other_repositories(project: Path, real_paths: list[Path]) -> list[Path]:

@@ -254,7 +254,10 @@ def _describe_import_error(error: BaseException, root: Path, entry: Path) -> str
             location = f"{entry.parent / Path(file).relative_to(root)}:{line}"
     message = f"{location}: {type(error).__name__}: {error.msg if isinstance(error, SyntaxError) else error}"
     if isinstance(error, ModuleNotFoundError):
-        message += f"; it must be in the project, or be installed for {sys.executable}"
+        message += (
+            f"; it must be in the project, or be installed for {sys.executable}. "
+            "For `handoff bundle build`, AIRFLOW_HANDOFF_PYTHON selects another interpreter"
+        )
     return message
 
 

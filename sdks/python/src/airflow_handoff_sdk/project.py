@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import NamedTuple
 from zipfile import BadZipFile, ZipFile
 
-from airflow_handoff_sdk.ignored import find_ignored_files
+from airflow_handoff_sdk.ignored import find_ignored_files, has_unread_rules
 from airflow_handoff_sdk.loading import MAGIC
 
 ARCHIVE_MANIFEST = "airflow-metadata.yaml"
@@ -18,7 +18,7 @@ ENTRY_FILES = ("tasks.py", "main.py")
 _VERSION_CONTROL = (".git", ".hg", ".svn", ".bzr", ".jj")
 _CACHES = ("__pycache__", ".pytest_cache", ".mypy_cache", ".ruff_cache", ".hypothesis", ".tox", ".nox")
 #: What editors and file managers keep in a project. It can have the passwords of run configurations.
-_EDITOR_FILES = (".idea", ".vscode", ".ipynb_checkpoints", ".DS_Store")
+_EDITOR_FILES = (".idea", ".vscode", ".ipynb_checkpoints", ".DS_Store", "*~", "#*#", ".*.sw[n-p]")
 #: The folders that Handoff's commands write, and that a new project's ``.gitignore`` lists.
 _OUTPUT_FOLDERS = ("bundles", "dags")
 #: A folder with one of these is a virtual environment or a cache.
@@ -63,14 +63,18 @@ class Selection(NamedTuple):
 
     :param files: what a bundle with several modules has.
     :param included: those of *files* that ``--include`` asks for.
+    :param hidden: those of *files* that are hidden, or are links to a hidden file.
     :param ignored: those of *files* that Git ignores.
+    :param has_unread_rules: whether *ignored* is unknown, because Git is not installed.
     :param credentials: the credentials that are left out because ``--include`` does not name them.
     :param left_out: whatever else is left out. A folder ends with a slash.
     """
 
     files: list[str]
     included: list[str]
+    hidden: list[str]
     ignored: list[str]
+    has_unread_rules: bool
     credentials: list[str]
     left_out: list[str]
 
@@ -83,10 +87,13 @@ def select_files(project: Path, output: Path, patterns: Patterns) -> Selection:
     credentials = {name for name in set(found) - included if is_credential(project, name)}
     outputs = {name for name in ignored - included - credentials if matches_patterns(name, _OUTPUT_FOLDERS)}
     omitted = credentials | outputs
+    files = [name for name in found if name not in omitted]
     return Selection(
-        files=[name for name in found if name not in omitted],
+        files=files,
         included=sorted(included),
+        hidden=[name for name in files if _is_hidden(project, name)],
         ignored=sorted(ignored - omitted),
+        has_unread_rules=has_unread_rules(project, files),
         credentials=sorted(credentials),
         left_out=[*left_out, *sorted(outputs)],
     )
@@ -149,11 +156,15 @@ def _is_included(project: Path, name: str, patterns: Patterns) -> bool:
 
 def _is_project_path(path: Path, ancestors: tuple[Path, ...]) -> bool:
     """Return False for ``.env*``, version control, editors' files, environments, caches and bundles."""
-    if _is_private(path) or path.name in _EDITOR_FILES:
+    if _is_private(path) or matches_patterns(path.name, _EDITOR_FILES):
         return False
     if path.is_dir():
         return _is_project_folder(path, ancestors)
     return path.is_file() and not _is_bundle(path)
+
+
+def _is_hidden(project: Path, name: str) -> bool:
+    return "/." in f"/{name}" or (project / name).resolve().name.startswith(".")
 
 
 def _is_private(path: Path) -> bool:
