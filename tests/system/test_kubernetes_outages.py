@@ -1,4 +1,4 @@
-"""What the Kubernetes page says about lost pods and restarts. Airflow fails before Handoff's code runs."""
+"""What the Kubernetes page says about lost pods and restarts."""
 
 from __future__ import annotations
 
@@ -46,34 +46,22 @@ def test_an_answer_survives_the_loss_of_its_pod(k8s, overlaps):
     assert ("stuck in queued reschedule" in events) is overlaps
 
 
-def escalation_fails_to_start(run):
-    """Stop the API server until the pod of the escalation has given up."""
-    run.stack.stop("api-server")
-    pod = pod_of(run, "ask", 1)
-    run.stack.until("the pod to fail", lambda: pod.phase == "Failed")
-    run.stack.start("api-server")
-    run.stack.wait_healthy()
-
-
-def test_a_timer_fails_a_task_without_retries_while_no_api_server_runs(k8s):
-    """This is why the upgrade steps stop the schedulers first."""
+def test_a_timer_runs_after_an_outage_of_the_api_server(k8s):
+    """Its first pod gives up, and the task has no retries."""
     run = asking(k8s, "escalated")
-    escalation_fails_to_start(run)
-    assert run.wait_run() == "failed"
+    k8s.stop("api-server")
+    pod = pod_of(run, "ask", 1)
+    k8s.until("the pod to fail", lambda: pod.phase == "Failed")
+    k8s.start("api-server")
+    k8s.wait_healthy()
+    finish_escalated_request(run)
 
 
-def test_a_retry_reopens_the_request_after_the_outage(k8s):
-    """The first assignee can still answer."""
-    run = asking(k8s, "escalated_with_retry")
-    escalation_fails_to_start(run)
-
-    def reopened():
-        task = run.task_instance("ask")
-        return (task["state"], task["try_number"]) == (k8s.suspended_state, 2)
-
-    k8s.until("the second attempt", reopened)
-    assert run.answer("ask", "Approve", user="alice").status_code == 200
-    assert run.wait_run() == "success", run.describe()
+def finish_escalated_request(run):
+    """Answer as the user of the escalation, in the first attempt."""
+    run.stack.until("the escalation", lambda: "Escalated to level 1" in run.task_log("ask"))
+    assert run.answer("ask", "Approve", user="bob").status_code == 200
+    assert (run.wait_run(), run.task_instance("ask")["try_number"]) == ("success", 1)
 
 
 def test_a_timer_waits_while_the_scheduler_is_stopped(k8s):
@@ -86,6 +74,4 @@ def test_a_timer_waits_while_the_scheduler_is_stopped(k8s):
     k8s.start("api-server")
     k8s.wait_healthy()
     k8s.start("scheduler")
-    k8s.until("the escalation", lambda: "Escalated to level 1" in run.task_log("ask"))
-    assert run.answer("ask", "Approve", user="bob").status_code == 200
-    assert (run.wait_run(), run.task_instance("ask")["try_number"]) == ("success", 1)
+    finish_escalated_request(run)

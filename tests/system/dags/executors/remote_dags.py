@@ -30,10 +30,9 @@ with DAG("quorum"):
 with DAG("reminded"):
     ApprovalOperator(task_id="ask", subject="Pay?", remind_after=timedelta(seconds=10))
 
-for dag_id, retries in (("escalated", 0), ("escalated_with_retry", 1)):
-    with DAG(dag_id, default_args={"retries": retries, "retry_delay": timedelta(seconds=45)}):
-        step = EscalationStep(after=timedelta(seconds=10), users=["bob"])
-        ApprovalOperator(task_id="ask", subject="Pay?", assigned_users=["alice"], escalation=[step])
+with DAG("escalated"):
+    step = EscalationStep(after=timedelta(seconds=10), users=["bob"])
+    ApprovalOperator(task_id="ask", subject="Pay?", assigned_users=["alice"], escalation=[step])
 
 with DAG("denied"):
     ApprovalOperator(task_id="ask", subject="Pay?") >> task(task_id="prepare")(lambda: None)() >> pay()
