@@ -38,6 +38,7 @@ class Client:
     def __init__(self) -> None:
         self.task_instances = self.variables = self.xcoms = self
         self.asked = self.latest = 0.0
+        self.headers: dict[str, str] = {}
 
     def start(self, *_: Any) -> Any:
         """Return a task context."""
