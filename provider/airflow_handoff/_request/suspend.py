@@ -94,14 +94,16 @@ def _build_trigger(
 ) -> BaseTrigger:
     from airflow_handoff.triggers.hitl import HITLTrigger
 
-    # Airflow shows these arguments to every reader of the task. Without defaults, the trigger needs no form,
-    # and the task applies them itself.
-    defaults = None if _has_secret_values(state) else choose_row_defaults(state)
+    defaults = choose_row_defaults(state) or None
+    if defaults and _has_secret_values(state):
+        # Defaults need the form, and Airflow shows a trigger's arguments to every reader of the task.
+        # So the trigger only reports the timeout, and the task applies the defaults.
+        defaults = None
     return HITLTrigger(
         ti_id=context["ti"].id,
         options=list(state.question.options),
         params=dict(params) if defaults else None,
-        defaults=defaults or None,
+        defaults=defaults,
         multiple=state.question.multiple,
         timeout_datetime=state.wakes_at,
         resumed_by_server=resumed_by_server,
