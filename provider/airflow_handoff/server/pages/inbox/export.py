@@ -75,10 +75,8 @@ def _write_csv(user: BaseUser, filters: RequestFilters) -> Iterator[str]:
     writer = csv.DictWriter(text, columns)
     writer.writeheader()
     reader = _DecisionReader(user, include_rows=False)
-    for batch in history.iter_export_batches(user, filters):
-        writer.writerows(
-            workbook.format_csv_row(to_jsonable_python(row), columns) for row in reader.iter_rows(batch)
-        )
+    for rows in reader.iter_batches(filters):
+        writer.writerows(workbook.format_csv_row(to_jsonable_python(row), columns) for row in rows)
         yield text.getvalue()
         text.seek(0)
         text.truncate()
@@ -89,9 +87,8 @@ def _write_workbook(user: BaseUser, filters: RequestFilters) -> Iterator[bytes]:
     with tempfile.TemporaryFile() as file:
         with workbook.open_audit_workbook(file) as book:
             reader = _DecisionReader(user, include_rows=True)
-            for batch in history.iter_export_batches(user, filters):
-                for row in reader.iter_rows(batch):
-                    book.add_decisions([row])
+            for rows in reader.iter_batches(filters):
+                book.add_decisions(rows)
                 yield b""  # The browser shows the download, and cancelling it ends the export here.
             reader.add_about_sheet(book, filters)
         file.seek(0)
@@ -125,7 +122,12 @@ class _DecisionReader:
         #: The decisions of tasks with several attempts, each of which the history may list.
         self._repeatable_entry_ids = set[int]()
 
-    def iter_rows(self, batch: history.ExportBatch) -> Iterator[decisions.DecisionRow]:
+    def iter_batches(self, filters: RequestFilters) -> Iterator[Iterator[decisions.DecisionRow]]:
+        """Yield the rows of each batch. Read all of them before the next batch."""
+        # A loop variable would keep a batch while the next is parsed, which causes full garbage collections.
+        return map(self._iter_rows, history.iter_export_batches(self._user, filters))
+
+    def _iter_rows(self, batch: history.ExportBatch) -> Iterator[decisions.DecisionRow]:
         self._authorize_dags({dag_id for dag_id, _ in batch.requests})
         log_entries = {
             entry.id: entry
