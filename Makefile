@@ -1,5 +1,6 @@
 # Each target creates the virtual environments that it needs, unless they are up to date.
-PYTHON ?= python3
+# .python-version has the newest Python that Airflow supports.
+PYTHON ?= $(shell command -v python$$(cat .python-version) || echo python3)
 OLDEST := 3.1
 OLDER := 3.1 3.2 3.3
 NEWEST := 3.4
@@ -28,7 +29,7 @@ DEV_ENV := .venv-$(NEWEST)/ready
 FAB_ENV := .venv-$(NEWEST)-fab/ready
 VERSION_ENVS := $(VERSIONS:%=.venv-%/ready)
 ALL_ENVS := $(patsubst constraints/airflow-%.txt,.venv-%/ready,$(wildcard constraints/airflow-*.txt))
-ENV_SOURCES := pyproject.toml scripts/environment.py scripts/version.py
+ENV_SOURCES := .python-version pyproject.toml scripts/environment.py scripts/version.py
 
 $(ALL_ENVS): .venv-%/ready: constraints/airflow-%.txt $(ENV_SOURCES)
 	@"$(PYTHON)" scripts/environment.py $*

@@ -24,6 +24,7 @@ from scripts.airflow_releases import RELEASE_DAYS, get_resolver_options, resolve
 from scripts.installer import ROOT, TOOLS, InstallError, find_python, run_uv
 
 CURRENT_PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}"
+PROJECT_PYTHON = (ROOT / ".python-version").read_text().strip()
 AMAZON_PROVIDER = "apache-airflow-providers-amazon[s3fs]"
 
 
@@ -34,7 +35,7 @@ class Environment:
     :param airflow: The Airflow release.
     :param expected: The major or minor versions that this environment is meant to cover, by package.
     :param groups: Dependency groups of ``pyproject.toml``.
-    :param python: The Python version. By default, that of this process.
+    :param python: The Python version, if it is not the default.
     :param packages: Further requirements of the Airflow installation.
     :param is_release_day: Whether Airflow has the packages of its release day instead of today's.
     """
@@ -50,6 +51,13 @@ class Environment:
     def requirements(self) -> list[str]:
         """What is installed besides Handoff and the groups."""
         return [f"apache-airflow-core=={self.airflow}", *self.packages]
+
+    @property
+    def python_version(self) -> str:
+        """The version of its interpreter."""
+        # The packages of a release day have no builds for a later Python.
+        default = PROJECT_PYTHON if self.is_release_day else CURRENT_PYTHON
+        return self.python or default
 
     def add_fab(self, version: str, *groups: str) -> Environment:
         """Return a variant with the FAB auth manager, whose pins conflict with some test tools."""
@@ -192,7 +200,7 @@ def create_environment(name: str, part: str | None) -> None:
     """Create or update an environment, or only one of its :data:`PARTS`."""
     environment = ENVIRONMENTS[name]
     venv = ROOT / f".venv-{name}"
-    python = environment.python or CURRENT_PYTHON
+    python = environment.python_version
     print(f"Installing Airflow {environment.airflow} on Python {python} in {venv.name}", flush=True)
     if read_python_version(venv) != python:
         run_uv("venv", "--seed", "--clear", "--python", find_python(python), venv)

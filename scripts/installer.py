@@ -10,7 +10,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
 TOOLS = ROOT / ".tools"
-UV_VERSION = "0.13.9"
+UV_VERSION = "0.14.1"
 
 
 class InstallError(RuntimeError):

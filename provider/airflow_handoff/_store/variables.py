@@ -139,7 +139,7 @@ def _update_in_session(
             row.team_name = DagModel.get_team_name(dag_id, session=session)
         session.add(row)
     else:
-        row.set_val(value)
+        row.set_val(value)  # type: ignore[no-untyped-call]
     session.flush()
 
 
@@ -154,7 +154,7 @@ class VariableSnapshot:
         self._name = name
         self._row: Any = session.scalar(select(Variable).where(Variable.key == name))
         #: ``None`` if the Variable does not exist or cannot be decrypted.
-        self.value: str | None = None if self._row is None else self._row.get_val()
+        self.value: str | None = None if self._row is None else self._row.get_val()  # type: ignore[no-untyped-call]
 
     def replace_if_unchanged(self, value: str) -> bool:
         """Write *value* and return ``True``, unless another transaction has written the Variable first."""
