@@ -117,7 +117,7 @@ def try_out(package: Path, version: str) -> None:
     with tempfile.TemporaryDirectory(prefix="handoff-release-") as name:
         home = Path(name)
         target = environment.ENVIRONMENTS[version]
-        run_uv("venv", "--python", find_python(target.python or environment.CURRENT_PYTHON), home / "env")
+        run_uv("venv", "--python", find_python(target.python_version), home / "env")
         run_uv(
             "pip",
             "install",
@@ -163,7 +163,7 @@ def try_sdks(go_module: str, go_tree: Path) -> None:
         go = home / "go" / "numbers"
         write_starter("go", go)
         shutil.rmtree(go / "sdk")
-        (go / "go.mod").write_text("module tasks/numbers\n\ngo 1.22\n")
+        (go / "go.mod").write_text("module tasks/numbers\n\ngo 1.27\n")
         for source in go.glob("*.go"):
             source.write_text(source.read_text().replace(f'"{GO_NAME}"', f'"{go_module}"'))
         proxy = subprocess.check_output(["go", "env", "GOPROXY"], text=True).strip()

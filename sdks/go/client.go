@@ -38,8 +38,8 @@ func (r *RequestError) Error() string {
 
 // IsNotFound reports whether an error means that the requested object does not exist.
 func IsNotFound(err error) bool {
-	var refused *RequestError
-	return errors.As(err, &refused) && strings.HasSuffix(refused.Code, "_NOT_FOUND")
+	refused, isRefused := errors.AsType[*RequestError](err)
+	return isRefused && strings.HasSuffix(refused.Code, "_NOT_FOUND")
 }
 
 // fields is the body of a message. Its values stay encoded until the caller provides their type.

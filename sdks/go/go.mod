@@ -1,7 +1,7 @@
 module airflowhandoff
 
-go 1.22
+go 1.27
 
-require github.com/tinylib/msgp v1.4.0
+require github.com/tinylib/msgp v1.6.5
 
-require github.com/philhofer/fwd v1.2.0 // indirect
+require github.com/philhofer/fwd v1.2.1 // indirect

@@ -161,7 +161,7 @@ func readThreshold(logger string) slog.Level {
 		found = slog.LevelInfo
 	}
 	longest := -1
-	for _, item := range strings.Fields(strings.ReplaceAll(os.Getenv("AIRFLOW__LOGGING__NAMESPACE_LEVELS"), ",", " ")) {
+	for item := range strings.FieldsSeq(strings.ReplaceAll(os.Getenv("AIRFLOW__LOGGING__NAMESPACE_LEVELS"), ",", " ")) {
 		name, level, _ := strings.Cut(item, "=")
 		value, known := levels[strings.ToLower(level)]
 		if known && len(name) > longest && (logger == name || strings.HasPrefix(logger, name+".")) {

@@ -39,12 +39,10 @@ func runWithGoroutines(b *testing.B, check func()) {
 		release := make(chan bool)
 		for range 100 {
 			started.Add(1)
-			finished.Add(1)
-			go func() {
-				defer finished.Done()
+			finished.Go(func() {
 				started.Done()
 				<-release
-			}()
+			})
 		}
 		started.Wait()
 		check()

@@ -199,13 +199,13 @@ func (t *Tasks) execute(ctx *Context) terminal {
 }
 
 // applyRetryPolicy returns nil if the task has no policy, or if that selects no outcome.
-func (t *Tasks) applyRetryPolicy(ctx *Context, failure error) (selected *outcome) {
+func (t *Tasks) applyRetryPolicy(ctx *Context, failure error) *outcome {
 	policy := t.policies[taskKey{ctx.DagID, ctx.TaskID}]
 	if policy == nil {
 		return nil
 	}
 	decision := policy(failure, ctx)
-	if errors.As(decision, &selected) {
+	if selected, isSelected := errors.AsType[*outcome](decision); isSelected {
 		return selected
 	}
 	return findOutcome(decision)

@@ -181,7 +181,7 @@ def build_published_go() -> None:
     :raises NotPublished: where the proxy does not serve it.
     """
     work, root = fresh("go_published")
-    (work / "go.mod").write_text("module example.org/published\n\ngo 1.24\n")
+    (work / "go.mod").write_text("module example.org/published\n\ngo 1.27\n")
     fetch([tool("go"), "get", f"{GO_SDK}@latest"], work)
     run([tool("go"), "get", "-tool", f"{GO_SDK}/cmd/airflow-go-pack"], work)
     run([tool("go"), "mod", "tidy"], work)

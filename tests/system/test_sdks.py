@@ -91,7 +91,7 @@ def build_readme_rust() -> None:
     (crate / ".cargo").mkdir(exist_ok=True)
     package, config = blocks("rust", "toml")
     # `cargo new` writes the head; the SDK is the one of this checkout.
-    head = '[package]\nname = "numbers"\nversion = "0.1.0"\nedition = "2021"\n\n'
+    head = '[package]\nname = "numbers"\nversion = "0.1.0"\nedition = "2024"\n\n'
     (crate / "Cargo.toml").write_text(head + package.replace('"sdk"', f'"{RUST}"'))
     about = run([tool("rustc"), "-vV"], crate)
     host = re.search(r"^host: (.*)$", about, re.MULTILINE)[1]

@@ -1,6 +1,6 @@
 module benchmark
 
-go 1.22
+go 1.27
 
 require (
 	airflowhandoff v0.5.0
@@ -8,8 +8,8 @@ require (
 )
 
 require (
-	github.com/philhofer/fwd v1.2.0 // indirect
-	github.com/tinylib/msgp v1.4.0 // indirect
+	github.com/philhofer/fwd v1.2.1 // indirect
+	github.com/tinylib/msgp v1.6.5 // indirect
 	github.com/vmihailenco/tagparser/v2 v2.0.0 // indirect
 )
 

@@ -112,7 +112,7 @@ def write_go_module(folder: Path, project: str, sdk: str | Path) -> list[Path]:
         location = json.dumps(location, ensure_ascii=False)
     # The module path has a prefix because Go reserves some names, such as "go".
     (folder / "go.mod").write_text(
-        f"module tasks/{project}\n\ngo 1.22\n\nrequire airflowhandoff v{version}\n\n"
+        f"module tasks/{project}\n\ngo 1.27\n\nrequire airflowhandoff v{version}\n\n"
         f"require (\n{indirect_requirements})\n\nreplace airflowhandoff => {location}\n",
         encoding="utf-8",
     )

@@ -168,6 +168,8 @@ class GoProgram:
         module = Path(self.package["Module"]["Dir"])
         go = f"go -C {shlex.quote(os.path.relpath(module))}"
         commands = [f"{go} mod tidy"]
+        if _is_in_workspace(self.settings):
+            commands.append(f"{go} work use")  # The new SDK can require a later version of Go.
         if (module / "vendor").is_dir():
             commands.append(f"GOWORK=off {go} mod vendor")
         if _is_in_workspace(self.settings) and Path(self.settings["GOWORK"]).with_name("vendor").is_dir():

@@ -19,7 +19,7 @@ from airflow_handoff.suggestions import format_suggestion
 ProgressReporter = Callable[[str], None]
 _RUSTUP_COMMAND = "curl https://sh.rustup.rs -sSf | sh"
 _INSTALL_ADVICE = {
-    "go": "install Go 1.22 or later with `brew install go` or `sudo snap install go --classic`, or from "
+    "go": "install Go 1.27 or later with `brew install go` or `sudo snap install go --classic`, or from "
     "https://go.dev/dl/",
     "cargo": f"install Rust with `{_RUSTUP_COMMAND}`",
     "rustc": f"install Rust with `{_RUSTUP_COMMAND}`",

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use airflow_handoff_sdk::{
-    python, AssetRef, Context, Dag, Decision, Defer, Question, TaskError, TaskResult, Tasks, Value,
+    AssetRef, Context, Dag, Decision, Defer, Question, TaskError, TaskResult, Tasks, Value, python,
 };
 use serde::{Deserialize, Serialize};
 

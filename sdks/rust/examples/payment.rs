@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use airflow_handoff_sdk::{ApprovalPolicy, Context, Dag, EscalationStep, Notifier};
-use serde_json::{json, Value as Json};
+use serde_json::{Value as Json, json};
 
 const HOUR: Duration = Duration::from_secs(3600);
 

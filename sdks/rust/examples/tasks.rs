@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::{Duration, UNIX_EPOCH};
 
-use airflow_handoff_sdk::python::{chrono, DateTime, TimeDelta};
+use airflow_handoff_sdk::python::{DateTime, TimeDelta, chrono};
 use airflow_handoff_sdk::{
     AssetRef, Context, Decision, Defer, Downstream, Emission, Field, Question, TaskError, TaskResult, Tasks,
     Value,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde_json::{json, Value as Json};
+use serde_json::{Value as Json, json};
 
 /// The arguments of an approval for [`Dag::approval_with`](crate::Dag::approval_with).
 ///

@@ -69,7 +69,7 @@ impl<'de> Deserializer<'de> for Arguments {
                 None if self.strict => {
                     return Err(de::Error::custom(format!(
                         "{name} has no field for the argument {argument_name:?}"
-                    )))
+                    )));
                 }
                 None => {}
             }

@@ -1,12 +1,12 @@
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
-use serde::de::DeserializeOwned;
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 #[cfg(doc)]
 use crate::client::Client;
-use crate::context::{decode_stored_value, Context};
+use crate::context::{Context, decode_stored_value};
 use crate::error::Error;
 use crate::messages::*;
 use crate::time;

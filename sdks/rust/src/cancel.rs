@@ -1,8 +1,8 @@
 //! Cancellation by SIGTERM.
 
 use std::fmt;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 /// The default is below the 5 seconds after which a coordinator sends SIGKILL.

@@ -5,7 +5,7 @@ use std::sync::{Condvar, Mutex, MutexGuard};
 
 use serde::de::DeserializeOwned;
 
-use crate::de::{from_bytes, Mode};
+use crate::de::{Mode, from_bytes};
 use crate::error::Error;
 use crate::frame::Frame;
 use crate::messages::Request;

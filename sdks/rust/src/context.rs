@@ -1,12 +1,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use serde::de::DeserializeOwned;
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 
+use crate::Connection;
 use crate::cancel::CancellationToken;
 use crate::client::Client;
-use crate::de::{from_bytes, Mode};
+use crate::de::{Mode, from_bytes};
 use crate::envelope::Envelope;
 use crate::error::Error;
 use crate::frame::Frame;
@@ -20,7 +21,6 @@ use crate::ser::to_bytes;
 use crate::time;
 use crate::value::Value;
 use crate::when::When;
-use crate::Connection;
 
 type Map = BTreeMap<String, Value>;
 

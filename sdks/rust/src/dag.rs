@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Serialize;
-use serde_json::{json, Map, Value as Json};
+use serde_json::{Map, Value as Json, json};
 
 use crate::approval::ApprovalPolicy;
 use crate::assets::AssetRef;
@@ -177,15 +177,15 @@ impl Dag {
     #[track_caller]
     pub fn schedule(self, schedule: impl Into<Schedule>) -> Self {
         let schedule = schedule.into();
-        if let Schedule::Cron(text) = &schedule {
-            if !(5..=7).contains(&text.split_whitespace().count()) {
-                self.check_choice(
-                    &fragments::schedule_presets(),
-                    text,
-                    "schedule",
-                    "a cron expression or one of",
-                );
-            }
+        if let Schedule::Cron(text) = &schedule
+            && !(5..=7).contains(&text.split_whitespace().count())
+        {
+            self.check_choice(
+                &fragments::schedule_presets(),
+                text,
+                "schedule",
+                "a cron expression or one of",
+            );
         }
         self.plan.borrow_mut().schedule = schedule;
         self

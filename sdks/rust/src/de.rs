@@ -7,10 +7,10 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, DeserializeOwned, DeserializeSeed, Deserializer, IntoDeserializer, Visitor};
 use serde::forward_to_deserialize_any;
 
-use crate::envelope::{split_duration, Envelope, Target, DIGITS};
+use crate::envelope::{DIGITS, Envelope, Target, split_duration};
 use crate::error::Error;
-use crate::msgpack::{deeper, extension, utf8, Failure, Reader, Result, Token};
-use crate::value::{Value, UNTYPED};
+use crate::msgpack::{Failure, Reader, Result, Token, deeper, extension, utf8};
+use crate::value::{UNTYPED, Value};
 
 type Name = &'static str;
 type Names = &'static [&'static str];

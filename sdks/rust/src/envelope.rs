@@ -39,11 +39,7 @@ impl<'a> Envelope<'a> {
     /// Returns the envelope at the reader's position, if there is one.
     #[inline]
     pub(crate) fn at(reader: Reader<'a>) -> Option<Self> {
-        if reader.peek() == Marker::FixMap(3) {
-            Self::parse(Reader(&reader.0[1..]))
-        } else {
-            None
-        }
+        if reader.peek() == Marker::FixMap(3) { Self::parse(Reader(&reader.0[1..])) } else { None }
     }
 
     // The keys can have any order, because PostgreSQL sorts them.

@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::net::TcpStream;
-use std::panic::{catch_unwind, AssertUnwindSafe};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use serde::Serialize;
 use crate::args::Arguments;
 use crate::client::Client;
 use crate::context::Context;
-use crate::de::{from_bytes, Mode};
+use crate::de::{Mode, from_bytes};
 use crate::error::Error;
 use crate::frame::Frame;
 use crate::interop::chain;
@@ -25,8 +25,7 @@ use crate::tasks::{Task, Tasks};
 use crate::time::now;
 use crate::value::Value;
 
-const USAGE: &str =
-    "usage: PROGRAM --comm=HOST:PORT --logs=HOST:PORT, or PROGRAM --airflow-metadata, or PROGRAM --airflow-dags";
+const USAGE: &str = "usage: PROGRAM --comm=HOST:PORT --logs=HOST:PORT, or PROGRAM --airflow-metadata, or PROGRAM --airflow-dags";
 const FAILED: &str = "__fail__";
 
 /// The most recent panic message, which becomes the task's failure reason.

@@ -1,6 +1,6 @@
 //! Decimals, dates and durations as the text that users edit in a form.
 
-use serde_json::{json, Value as Json};
+use serde_json::{Value as Json, json};
 
 use crate::envelope::digits;
 use crate::time::parse_duration;

@@ -1,15 +1,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
-use serde::de::DeserializeOwned;
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use crate::context::Context;
 use crate::error::Error;
 use crate::form;
 use crate::messages::{AwaitInputTask, CreateHITLDetailPayload, HITLUser};
 use crate::outcome::{HumanTimeout, Park, Parked, TaskError, TaskResult};
-use crate::replay::{Call, Comparison, ASK_METHOD};
+use crate::replay::{ASK_METHOD, Call, Comparison};
 use crate::time;
 use crate::value::Value;
 

@@ -31,7 +31,7 @@ impl Error for Carrier {}
 
 impl Error for Wrapper {
     fn source(&self) -> Option<&(dyn Error + 'static)> {
-        match &self.0 .0 {
+        match &self.0.0 {
             TaskError::Error(error) => Some(error.as_ref()),
             _ => Some(&self.0),
         }

@@ -1,9 +1,9 @@
 //! JSON in variables and in the extra field of connections.
 
-use serde::de::DeserializeOwned;
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 
-use crate::context::{optional, Context};
+use crate::context::{Context, optional};
 use crate::error::Error;
 use crate::messages::ConnectionResult;
 use crate::value::Value;

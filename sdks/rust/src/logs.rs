@@ -13,7 +13,7 @@ use tracing::level_filters::LevelFilter;
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 
-use crate::value::{quote, write_json, Value};
+use crate::value::{Value, quote, write_json};
 
 // Airflow 3.3's log reader uses these names itself, and the supervisor crashes if a field has one of them.
 const RESERVED: [&str; 9] =
@@ -50,10 +50,10 @@ pub(crate) fn connect(stream: TcpStream) {
         log::set_max_level(enabled.last().map_or(log::LevelFilter::Off, |level| level.to_level_filter()));
     }
     let mut sink = lock_sink();
-    if let Sink::Buffered(lines) = std::mem::replace(&mut *sink, Sink::Socket(stream)) {
-        if !lines.is_empty() {
-            send(&mut sink, &lines);
-        }
+    if let Sink::Buffered(lines) = std::mem::replace(&mut *sink, Sink::Socket(stream))
+        && !lines.is_empty()
+    {
+        send(&mut sink, &lines);
     }
 }
 

@@ -3,7 +3,7 @@
 use std::fmt::{self, Display};
 
 use rmp::encode::ByteBuf;
-use rmp::{decode, encode, Marker};
+use rmp::{Marker, decode, encode};
 
 use crate::error::Error;
 use crate::value::Value;
@@ -25,7 +25,7 @@ impl Failure {
 
     #[cold]
     pub(crate) fn at_key(mut self, key: &str) -> Failure {
-        self.0 .0.insert_str(0, &format!(".{key}"));
+        self.0.0.insert_str(0, &format!(".{key}"));
         self
     }
 
@@ -37,7 +37,7 @@ impl Failure {
 
     #[cold]
     pub(crate) fn at_index(mut self, index: u32) -> Failure {
-        self.0 .0.insert_str(0, &format!("[{index}]"));
+        self.0.0.insert_str(0, &format!("[{index}]"));
         self
     }
 }

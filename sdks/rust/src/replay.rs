@@ -1,5 +1,6 @@
 use std::collections::BTreeMap;
 
+use base16ct::lower::encode_string as encode_hex;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -63,7 +64,7 @@ impl Call {
             digest: compute_digest(question),
             options: question.options.clone(),
             fields: fields.map(|(name, _)| name.clone()).collect(),
-            values: format!("{:x}", Sha256::digest(Value::Map(values.collect()).to_string())),
+            values: encode_hex(&Sha256::digest(Value::Map(values.collect()).to_string())),
             assignees: question.assigned_users.iter().flatten().map(|user| user.id.clone()).collect(),
             strict: !comparison.allows_changes,
             ..Default::default()
@@ -389,7 +390,7 @@ fn compute_digest(question: &CreateHITLDetailPayload) -> String {
     for part in texts.into_iter().chain(options) {
         hasher.update(format!("{}:{part}", part.len()));
     }
-    format!("v1:{:x}", hasher.finalize())
+    format!("v1:{}", encode_hex(&hasher.finalize()))
 }
 
 /// Returns the name and arguments of the function to resume. After an answer, this is the function that

@@ -9,7 +9,7 @@ use rmp::encode::{self, ByteBuf};
 use serde::ser::{self, Serialize, Serializer};
 
 use crate::error::Error;
-use crate::msgpack::{deeper, Failure, Reader, Result, Token};
+use crate::msgpack::{Failure, Reader, Result, Token, deeper};
 use crate::value::Value;
 
 impl Value {

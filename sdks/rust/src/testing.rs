@@ -128,7 +128,7 @@ impl TestContext {
                 return error(
                     "GENERIC_ERROR",
                     "not supported by TestContext; use `handoff run` or `handoff test`",
-                )
+                );
             }
         };
         let slot = (kind, text("task_id").to_owned(), key.to_owned());

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use airflow_handoff_sdk::{python, Value};
+use airflow_handoff_sdk::{Value, python};
 
 #[test]
 fn durations_are_read_from_iso_8601() {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use airflow_handoff_sdk::Value;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::{json, Value as Json};
+use serde_json::{Value as Json, json};
 
 /// A SplitMix64 generator, and the nesting depth of the value that it is generating.
 struct Random(u64, u32);

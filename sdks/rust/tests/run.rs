@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use airflow_handoff_sdk::Value;
-use serde_json::{json, Value as Json};
+use serde_json::{Value as Json, json};
 
 const LIMIT: Duration = Duration::from_secs(30);
 const TERMINAL: [&str; 6] =
@@ -91,7 +91,8 @@ fn retried(task_id: &str) -> Json {
 
 fn program() -> PathBuf {
     let test = std::env::current_exe().unwrap();
-    test.parent().and_then(|deps| deps.parent()).unwrap().join("examples").join("tasks")
+    let mut examples = test.ancestors().map(|folder| folder.join("examples").join("tasks"));
+    examples.find(|path| path.is_file()).expect("cargo builds the example with the tests")
 }
 
 fn write_frame(stream: &mut TcpStream, frame: &Json) {
@@ -132,7 +133,7 @@ fn run(first: Json, script: Script, hold: usize, environment: &[(&str, &str)]) -
         .envs(environment.iter().copied())
         .stdout(Stdio::piped())
         .spawn()
-        .expect("cargo builds the example with the tests");
+        .unwrap();
     let (mut comm, _) = comm_server.accept().unwrap();
     let (mut logs, _) = logs_server.accept().unwrap();
     comm.set_read_timeout(Some(LIMIT)).unwrap();

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use airflow_handoff_sdk::messages::{GetXComCount, Request};
-use airflow_handoff_sdk::python::{chrono, Decimal, TimeDelta};
+use airflow_handoff_sdk::python::{Decimal, TimeDelta, chrono};
 use airflow_handoff_sdk::testing::TestContext;
 use airflow_handoff_sdk::{Error, TaskError, TaskResult, Value};
 use anyhow::Context as _;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::{json, Value as Json};
+use serde_json::{Value as Json, json};
 
 fn read<T: DeserializeOwned>(value: impl Serialize) -> Result<T, Error> {
     TestContext::new().xcom("upstream", value).build().xcom("upstream").get().map(Option::unwrap)

@@ -111,7 +111,7 @@ def test_projects_of_a_workspace_share_the_sdk(language):
 
     def write_workspace(members):
         if language == "go":
-            write("go.work", "go 1.22\n" + "".join(f"use ./{name}\n" for name in members))
+            write("go.work", "go 1.27\n" + "".join(f"use ./{name}\n" for name in members))
         else:
             write("Cargo.toml", f'[workspace]\nresolver = "3"\nmembers = {members}\n')
 
@@ -131,12 +131,15 @@ def test_projects_of_a_workspace_share_the_sdk(language):
     ("language", "file"), [("go", "version.go"), pytest.param("rust", "Cargo.toml", marks=pytest.mark.full)]
 )
 def test_the_printed_commands_upgrade_an_old_copy(language, file):
-    """The Go project is vendored."""
+    """The Go project is vendored, and in a workspace whose version of Go is too old for the new copy."""
     create_project(language)
     path = Path("shop/sdk", file)
     path.write_text(path.read_text().replace(f'"{read_sdk_version(language)}"', '"0.1.0"', 1))
     if language == "go":
+        for module in ("shop/sdk", "shop"):
+            subprocess.run(["go", "mod", "edit", "-go=1.24"], cwd=module, check=True)
         subprocess.run(["go", "mod", "vendor"], cwd="shop", check=True)
+        write("go.work", "go 1.24\nuse ./shop\n")
     (line,) = [line for line in run_handoff("bundle build shop").splitlines() if "Warning" in line]
     assert f"version 0.1.0 of the SDK, but Handoff has {read_sdk_version(language)}" in line
     search_path = os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]])

@@ -28,7 +28,7 @@ var (
 	// There are few names, so that the fields of embedded structs collide.
 	names   = []string{"Amount", "Note", "ID", "Größe"}
 	tags    = []string{"", "", "", "-", "-,", "Note", "id", "two words", "ü"}
-	options = []string{"", "", "", ",omitempty", ",string", ",omitempty,string"}
+	options = []string{"", "", "", ",omitempty", ",omitzero", ",string", ",omitempty,string"}
 	texts   = []string{"", "a", "7", "true", "null", `<"ü">`, "\x00\n\u2028", "😀", strings.Repeat("x", 300)}
 	// replacements are put at random positions of a document, where they usually have the wrong type.
 	replacements = []string{`null`, `true`, `0`, `-1`, `300`, `1.5`, `1e300`, `""`, `"7"`, `"x"`, `"null"`, `[]`, `[1]`,
@@ -117,8 +117,8 @@ func (g generator) fill(v reflect.Value) {
 			v.SetMapIndex(g.newValue(v.Type().Key()).Elem(), g.newValue(v.Type().Elem()).Elem())
 		}
 	case kind == reflect.Struct:
-		for n := range v.NumField() {
-			g.fill(v.Field(n))
+		for _, field := range v.Fields() {
+			g.fill(field)
 		}
 	}
 }
@@ -258,8 +258,8 @@ func isReferenceWrong(text []byte) bool {
 // isUnquotedValue reports whether the second implementation of encoding/json refused a value that fits its type,
 // which it does only if the field has the option "string". Unlike the first, it does not say so.
 func isUnquotedValue(err error, text []byte) bool {
-	var mismatch *json.UnmarshalTypeError
-	if !errors.As(err, &mismatch) {
+	mismatch, isMismatch := errors.AsType[*json.UnmarshalTypeError](err)
+	if !isMismatch {
 		return false
 	}
 	if mismatch.Type == reflect.TypeFor[json.Number]() { // this error has no offset
