@@ -197,7 +197,9 @@ def measure_launch(folder: Path, pairs: int) -> dict[str, list[float]]:
 def build_c_program(folder: Path) -> Path:
     """Build a program that asks for a variable, HANDOFF_ROUNDS times."""
     binary = folder / "wire"
-    subprocess.run(["cc", "-O2", "-s", "-D_GNU_SOURCE", HERE / "sdks" / "wire.c", "-o", binary], check=True)
+    subprocess.run(
+        ["cc", "-std=c23", "-O2", "-s", "-D_GNU_SOURCE", HERE / "sdks" / "wire.c", "-o", binary], check=True
+    )
     return binary
 
 

@@ -49,7 +49,9 @@ Command = list[str]
 def build(folder: Path) -> dict[str, Command]:
     """Build the programs and return the command of each contestant."""
     wire, go = folder / "wire", folder / "go"
-    subprocess.run(["cc", "-O2", "-s", "-static", "-D_GNU_SOURCE", HERE / "wire.c", "-o", wire], check=True)
+    subprocess.run(
+        ["cc", "-std=c23", "-O2", "-s", "-static", "-D_GNU_SOURCE", HERE / "wire.c", "-o", wire], check=True
+    )
     subprocess.run(
         ["go", "build", "-o", go], cwd=HERE / "go", check=True, env={**os.environ, "CGO_ENABLED": "0"}
     )

@@ -14,7 +14,7 @@ jobs:
     runs-on: ubuntu-latest
     # scripts/install-tools.sh uses the names of Debian's packages.
     container:
-      image: python:3.11-bookworm
+      image: python:3.14-bookworm
       options: --init --user root
     timeout-minutes: 180
     strategy:

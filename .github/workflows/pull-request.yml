@@ -27,8 +27,9 @@ jobs:
         include:
           - {target: test, python: "3.11"}
           - {target: test, python: "3.14"}
-          - {target: test-system, python: "3.11"}
-          - {target: release, python: "3.11"}
+          - {target: test, python: "3.15"}
+          - {target: test-system, python: "3.14"}
+          - {target: release, python: "3.14"}
     env:
       TARGET: ${{ matrix.target }}
       # The workspace belongs to the runner's user.

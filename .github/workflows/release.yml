@@ -18,7 +18,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - uses: ./.github/actions/toolchains
       - uses: mamba-org/setup-micromamba@v2 # Installs Python 3.10.
       - run: make check-tag release

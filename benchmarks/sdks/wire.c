@@ -107,8 +107,8 @@ static int serve(void) {
     int comm = listen_on(&comm_port), logs = listen_on(&logs_port);
     printf("%d %d\n", comm_port, logs_port);
     fflush(stdout);
-    int fd = accept(comm, NULL, NULL);
-    if (fd < 0 || accept(logs, NULL, NULL) < 0) die("accept");
+    int fd = accept(comm, nullptr, nullptr);
+    if (fd < 0 || accept(logs, nullptr, nullptr) < 0) die("accept");
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     write_all(fd, buffer, size);
     uint64_t first = 0, last = 0;
@@ -116,7 +116,7 @@ static int serve(void) {
     for (;;) {
         uint32_t length = read_frame(fd);
         uint64_t now = nanoseconds();
-        int asks = memmem(buffer, length, "GetVariable", 11) != NULL;
+        int asks = memmem(buffer, length, "GetVariable", 11) != nullptr;
         if (asks) {
             if (!count++) first = now;
             last = now;
@@ -132,7 +132,7 @@ static int serve(void) {
 
 int main(int argc, char **argv) {
     if (argc > 1 && !strcmp(argv[1], "serve")) return serve();
-    const char *comm_address = NULL, *logs_address = NULL;
+    const char *comm_address = nullptr, *logs_address = nullptr;
     const char *rounds_text = getenv("HANDOFF_ROUNDS");
     uint32_t rounds = rounds_text ? (uint32_t)atoi(rounds_text) : 1;
     for (int i = 1; i < argc; i++) {

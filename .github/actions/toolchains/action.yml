@@ -6,16 +6,16 @@ runs:
     # The versions are pinned, so that a new compiler or linter cannot fail an unrelated change.
     - uses: actions/setup-go@v6
       with:
-        go-version: "1.26"
+        go-version: "1.27"
         cache: false
     - uses: dtolnay/rust-toolchain@master
       with:
-        toolchain: "1.95.0"
+        toolchain: "1.100.1"
         components: clippy, rustfmt
     - uses: actions/setup-node@v5
       with:
-        node-version: 22
+        node-version: 26
     - uses: actions/setup-java@v5
       with:
         distribution: temurin
-        java-version: 17
+        java-version: 25
