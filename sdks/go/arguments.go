@@ -12,7 +12,7 @@ import (
 // Typed adapts a function with typed arguments and a typed result to a Function.
 //
 // A is a struct or a pointer to one. The task's arguments are matched to its fields by name, ignoring case and
-// underscores. A missing argument fails the task, unless the field is a pointer or is tagged omitempty.
+// underscores. A missing argument fails the task, unless the field is a pointer or is tagged omitempty or omitzero.
 func Typed[A, R any](function func(*Context, A) (R, error)) Function {
 	var zero A
 	return adaptFunction(function, zero, bindRequired)

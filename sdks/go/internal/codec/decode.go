@@ -4,6 +4,7 @@ import (
 	"encoding"
 	"encoding/base64"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"fmt"
 	"math"
 	"reflect"
@@ -88,10 +89,10 @@ func (d *decoder) mismatch(v reflect.Value) error {
 
 func (d *decoder) null(v reflect.Value) error {
 	switch target := v.Addr().Interface().(type) {
-	case *time.Time, pythonValue:
-	case json.Unmarshaler:
+	case *time.Time, *json.Number, pythonValue:
+	case json.Unmarshaler, jsonv2.UnmarshalerFrom:
 		d.data = d.data[1:]
-		return target.UnmarshalJSON([]byte("null"))
+		return json.Unmarshal([]byte("null"), target)
 	}
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface, reflect.Slice, reflect.Map:
@@ -305,6 +306,10 @@ func (d *decoder) structure(v reflect.Value, info *typeInfo, depth int) error {
 		d.positions[info] = positions
 	}
 	fields := d.data
+	var otherEntries map[string]Raw
+	if info.fallback != nil {
+		otherEntries = map[string]Raw{}
+	}
 	for range size {
 		var key []byte
 		if key, d.data, err = msgp.ReadStringZC(d.data); err != nil {
@@ -320,16 +325,31 @@ func (d *decoder) structure(v reflect.Value, info *typeInfo, depth int) error {
 		if found.inexact && hasKey(fields, size, info.fields[n].Name) { // "id" wins over "_id" in each record
 			n = -1
 		}
-		if n < 0 {
-			d.data, err = msgp.Skip(d.data)
-		} else {
+		switch {
+		case n >= 0:
 			err = d.field(v, &info.fields[n], depth)
+		case info.fallback != nil:
+			otherEntries[string(key)], d.data, err = next(d.data)
+		default:
+			d.data, err = msgp.Skip(d.data)
 		}
 		if err != nil {
 			return atKey(string(key), err)
 		}
 	}
-	return nil
+	if len(otherEntries) == 0 {
+		return nil
+	}
+	return d.fallback(v, info.fallback, otherEntries, depth)
+}
+
+// fallback stores entries in the map that a struct embeds.
+func (d *decoder) fallback(parent reflect.Value, field *Field, entries map[string]Raw, depth int) error {
+	data, err := Append(nil, entries)
+	if err != nil {
+		return err
+	}
+	return (&decoder{data: data, mode: d.mode}).field(parent, field, depth)
 }
 
 // match is the field for a key. It is inexact if it required ignoring underscores.

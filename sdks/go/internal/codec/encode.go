@@ -5,6 +5,7 @@ import (
 	"encoding"
 	"encoding/base64"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"fmt"
 	"math"
 	"reflect"
@@ -80,10 +81,12 @@ func encodeCustom(out []byte, v reflect.Value, info *typeInfo, depth int) ([]byt
 		return encodeObject(out, value, depth)
 	case time.Time, *time.Time:
 		return encodeText(out, value.(encoding.TextMarshaler))
-	case json.Marshaler:
+	case json.Marshaler, jsonv2.MarshalerTo:
 		return encodeJSON(out, value, depth)
 	case encoding.TextMarshaler:
 		return encodeText(out, value)
+	case encoding.TextAppender:
+		return encodeJSON(out, value, depth)
 	}
 	// The marshaler has a pointer receiver, as that of big.Int does, so it needs an addressable copy.
 	copied := reflect.New(v.Type()).Elem()
@@ -123,7 +126,7 @@ func encodeKind(out []byte, v reflect.Value, info *typeInfo, depth int) ([]byte,
 				return msgp.AppendString(out, strings.ToValidUTF8(fmt.Sprint(failure), "\uFFFD")), nil
 			}
 		}
-		return encodeStruct(out, v, info.fields, depth+1)
+		return encodeStruct(out, v, info, depth+1)
 	}
 	return nil, fmt.Errorf("the type %s cannot be represented in JSON", v.Type())
 }
@@ -172,7 +175,7 @@ func encodeText(out []byte, value encoding.TextMarshaler) ([]byte, error) {
 	return encodeString(out, string(text))
 }
 
-func encodeJSON(out []byte, value json.Marshaler, depth int) ([]byte, error) {
+func encodeJSON(out []byte, value any, depth int) ([]byte, error) {
 	text, err := json.Marshal(value)
 	if err != nil {
 		return nil, err
@@ -226,6 +229,10 @@ func formatKey(key reflect.Value) (string, error) {
 		text, err := marshaler.MarshalText()
 		return string(text), err
 	}
+	if appender, ok := key.Interface().(encoding.TextAppender); ok {
+		text, err := appender.AppendText(nil)
+		return string(text), err
+	}
 	switch {
 	case key.CanInt():
 		return strconv.FormatInt(key.Int(), 10), nil
@@ -235,8 +242,15 @@ func formatKey(key reflect.Value) (string, error) {
 	return "", fmt.Errorf("map keys must be strings, integers or text marshalers, got %s", key.Type())
 }
 
-func encodeStruct(out []byte, v reflect.Value, fields []Field, depth int) (_ []byte, err error) {
+func encodeStruct(out []byte, v reflect.Value, info *typeInfo, depth int) (_ []byte, err error) {
 	var count uint32
+	var otherEntries []byte
+	if info.fallback != nil {
+		if count, otherEntries, err = encodeFallback(v, info, depth); err != nil {
+			return nil, err
+		}
+	}
+	fields := info.fields
 	for n := range fields {
 		if _, present := fields[n].output(v); present {
 			count++
@@ -251,7 +265,30 @@ func encodeStruct(out []byte, v reflect.Value, fields []Field, depth int) (_ []b
 			}
 		}
 	}
-	return out, nil
+	return append(out, otherEntries...), nil
+}
+
+// encodeFallback returns the entries of the map that a struct embeds, and their number.
+func encodeFallback(v reflect.Value, info *typeInfo, depth int) (uint32, []byte, error) {
+	value, present := info.fallback.output(v)
+	if !present {
+		return 0, nil, nil
+	}
+	encoded, err := encode(nil, value, info.fallback.info, depth)
+	if err != nil {
+		return 0, nil, err
+	}
+	count, entries, err := msgp.ReadMapHeaderBytes(encoded)
+	if err != nil {
+		return 0, nil, fmt.Errorf("the embedded value of %s must be an object", v.Type())
+	}
+	values, _, _ := Split(encoded)
+	for _, field := range info.fields {
+		if _, isWritten := field.output(v); isWritten && values[field.Name] != nil {
+			return 0, nil, atKey(field.Name, fmt.Errorf("both a field and the embedded map of %s have this key", v.Type()))
+		}
+	}
+	return count, entries, nil
 }
 
 func (f *Field) encode(out []byte, v reflect.Value, depth int) ([]byte, error) {

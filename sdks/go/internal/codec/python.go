@@ -64,6 +64,9 @@ func (d Date) String() string               { return d.Format(time.DateOnly) }
 func (d Date) MarshalText() ([]byte, error) { return []byte(d.String()), nil }
 func (d Date) MarshalJSON() ([]byte, error) { return json.Marshal(d.String()) }
 
+// AppendText replaces that of time.Time, which encoding/json would use for a key.
+func (d Date) AppendText(out []byte) ([]byte, error) { return d.AppendFormat(out, time.DateOnly), nil }
+
 func (d *Date) UnmarshalText(text []byte) (err error) {
 	d.Time, err = time.Parse(time.DateOnly, string(text))
 	return err

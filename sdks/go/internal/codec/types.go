@@ -3,6 +3,8 @@ package codec
 import (
 	"encoding"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"fmt"
 	"reflect"
 	"slices"
@@ -15,6 +17,8 @@ import (
 type typeInfo struct {
 	elem   *typeInfo
 	fields []Field
+	// The embedded map that holds the keys for which a struct has no field, if any.
+	fallback *Field
 	// Whether the type needs more than the default handling of its kind.
 	customEncode, customDecode bool
 }
@@ -25,6 +29,7 @@ type Field struct {
 	index                               []int
 	info                                *typeInfo
 	tagged, omitEmpty, omitZero, quoted bool
+	isCaseSensitive, isFallback         bool
 }
 
 var (
@@ -48,15 +53,21 @@ func implements[I any](t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(reflect.TypeFor[I]())
 }
 
+func hasMarshaler(t reflect.Type) bool {
+	return implements[json.Marshaler](t) || implements[jsonv2.MarshalerTo](t) ||
+		implements[encoding.TextMarshaler](t) || implements[encoding.TextAppender](t)
+}
+
+func hasUnmarshaler(t reflect.Type) bool {
+	return implements[json.Unmarshaler](t) || implements[jsonv2.UnmarshalerFrom](t) || implements[encoding.TextUnmarshaler](t)
+}
+
 func inspect(t reflect.Type, seen map[reflect.Type]*typeInfo) *typeInfo {
 	if info := seen[t]; info != nil {
 		return info
 	}
 	special := t == rawType || t == numberType || implements[pythonValue](t)
-	info := &typeInfo{
-		customEncode: special || implements[json.Marshaler](t) || implements[encoding.TextMarshaler](t),
-		customDecode: special || implements[json.Unmarshaler](t) || implements[encoding.TextUnmarshaler](t),
-	}
+	info := &typeInfo{customEncode: special || hasMarshaler(t), customDecode: special || hasUnmarshaler(t)}
 	seen[t] = info
 	switch t.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
@@ -64,8 +75,13 @@ func inspect(t reflect.Type, seen map[reflect.Type]*typeInfo) *typeInfo {
 	case reflect.Struct:
 		all := collectFields(t, nil, nil)
 		for _, field := range all {
-			if !slices.ContainsFunc(all, field.hiddenBy) {
-				field.info = inspect(t.FieldByIndex(field.index).Type, seen)
+			if slices.ContainsFunc(all, field.hiddenBy) {
+				continue
+			}
+			field.info = inspect(t.FieldByIndex(field.index).Type, seen)
+			if field.isFallback {
+				info.fallback = &field
+			} else {
 				info.fields = append(info.fields, field)
 			}
 		}
@@ -90,8 +106,13 @@ func collectFields(t reflect.Type, prefix []int, parents []reflect.Type) (fields
 		}
 		parts := strings.Split(tag, ",")
 		name, options := parts[0], parts[1:]
-		if name == "" && embedded {
+		hasEmbedOption := name == "" && slices.Contains(options, "embed")
+		if name == "" && embedded || hasEmbedOption && base.Kind() == reflect.Struct {
 			fields = append(fields, collectFields(base, index, append(parents, t))...)
+			continue
+		}
+		if hasEmbedOption && (base.Kind() == reflect.Map || base == reflect.TypeFor[jsontext.Value]()) {
+			fields = append(fields, Field{index: index, isFallback: true, omitEmpty: true})
 			continue
 		}
 		if name == "" {
@@ -100,7 +121,7 @@ func collectFields(t reflect.Type, prefix []int, parents []reflect.Type) (fields
 		scalar := base.Kind() <= reflect.Float64 || base.Kind() == reflect.String
 		fields = append(fields, Field{Name: name, index: index, tagged: parts[0] != "",
 			omitEmpty: slices.Contains(options, "omitempty"), omitZero: slices.Contains(options, "omitzero"),
-			quoted: scalar && slices.Contains(options, "string")})
+			quoted: scalar && slices.Contains(options, "string"), isCaseSensitive: slices.Contains(options, "case:strict")})
 	}
 	return fields
 }
@@ -124,7 +145,7 @@ func Find(fields []Field, name string) int {
 	}
 	name = strings.ReplaceAll(name, "_", "")
 	return slices.IndexFunc(fields, func(f Field) bool {
-		return strings.EqualFold(strings.ReplaceAll(f.Name, "_", ""), name)
+		return !f.isCaseSensitive && strings.EqualFold(strings.ReplaceAll(f.Name, "_", ""), name)
 	})
 }
 
