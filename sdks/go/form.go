@@ -2,7 +2,9 @@ package airflowhandoff
 
 import (
 	"fmt"
+	"reflect"
 	"time"
+	"uuid"
 
 	"airflowhandoff/internal/codec"
 )
@@ -18,10 +20,11 @@ type Field struct {
 type form struct {
 	fields  object // as Airflow stores them
 	initial object // the initial values, with their Python types
+	given   object // the initial values, with their Go types
 }
 
 func buildForm(params map[string]any) (form, error) {
-	built := form{object{}, object{}}
+	built := form{object{}, object{}, object{}}
 	for name, value := range params {
 		field := Field{Value: value}
 		switch value := value.(type) {
@@ -30,8 +33,12 @@ func buildForm(params map[string]any) (form, error) {
 		case *Field:
 			field = *value
 		}
-		if _, isTime := field.Value.(time.Time); isTime { // Its JSON form is a string.
+		built.given[name] = field.Value
+		switch field.Value.(type) { // The JSON form of these is a string.
+		case time.Time:
 			field.Schema = merge(object{"type": "string", "format": "date-time"}, field.Schema)
+		case uuid.UUID:
+			field.Schema = merge(object{"type": "string", "format": "uuid"}, field.Schema)
 		}
 		plain, err := codec.NormalizeLiteral([]any{field.Value, field.Schema})
 		if err != nil {
@@ -72,6 +79,23 @@ func (f form) readValues(event object) (object, error) {
 		values[name] = value
 	}
 	return values, nil
+}
+
+// upgradeEvent converts the answer to a form that an earlier release has stored, with a time.Duration as nanoseconds.
+func (f form) upgradeEvent(event object) object {
+	upgraded, _ := copyValue(event).(object)
+	values, _ := upgraded["params_input"].(object)
+	for name, entered := range values {
+		if stored, _ := codec.Normalize(f.given[name]); reflect.DeepEqual(stored, f.initial[name]) {
+			continue // It has no time.Duration.
+		}
+		typed := reflect.New(reflect.TypeOf(f.given[name])).Interface()
+		if entered != nil && convert(entered, typed, codec.Exact) == nil {
+			plain, _ := codec.NormalizeLiteral(typed)
+			values[name], _ = codec.ToText(plain)
+		}
+	}
+	return upgraded
 }
 
 // Field decodes the value of a form field. A value that the variable cannot hold is an error.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 )
 
 func doNothing(*Context) (any, error) { return nil, nil }
@@ -94,4 +95,22 @@ func TestAFieldHasASchemaAndATypedAnswer(t *testing.T) {
 	err := answer.Field("count", &count)
 	expect(t, []any{count, err, answer.Params["fee"]}, []any{2, nil, Decimal("2.10")})
 	expect(t, []bool{answer.Field("fee", &count) != nil, answer.Field("other", &count) != nil}, []bool{true, true})
+}
+
+func TestAFormOfAnEarlierReleaseHasNanoseconds(t *testing.T) {
+	ctx := NewTestContext(TestInputs{})
+	entered := object{"wait": int64(7e9), "waits": []any{int64(90e9)}, "pause": int64(3), "count": 2.5}
+	ctx.answers = []any{object{"subject": "Delay?", "event": object{"params_input": entered}}}
+	answer, err := ctx.AskHuman(Question{Subject: "Delay?", Params: object{"wait": 5 * time.Second,
+		"waits": []time.Duration{time.Second}, "pause": TimeDelta{}, "count": 1}})
+	var wait, pause time.Duration
+	var waits []time.Duration
+	errs := []any{err, answer.Field("wait", &wait), answer.Field("waits", &waits), answer.Field("pause", &pause)}
+	expect(t, errs, []any{nil, nil, nil, nil})
+	expect(t, []any{wait, waits, pause, answer.Params["count"]}, []any{7 * time.Second, []time.Duration{90 * time.Second}, 3 * time.Second, 2.5})
+}
+
+func TestAStandardUUIDHasItsFormat(t *testing.T) {
+	form, _ := buildForm(object{"id": uuid.Nil()})
+	expect(t, toJSON(form.fields["id"].(object)["schema"]), `{"format":"uuid","type":"string"}`)
 }

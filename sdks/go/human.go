@@ -74,7 +74,11 @@ func (c *Context) askQuestion(question Question, isOnlyQuestion bool) (Answer, e
 	if index := c.advance(asked); index < len(c.answers) {
 		change := c.findRefusedChange(index, asked)
 		if change == "" {
-			return parseAnswer(question, form, c.useAnswer(asked))
+			event := c.useAnswer(asked)
+			if c.readRecord(index).Values == "" {
+				event = form.upgradeEvent(event)
+			}
+			return parseAnswer(question, form, event)
 		}
 		if err := c.discardAnswer(&question, &asked, change); err != nil {
 			return Answer{}, err

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -154,16 +155,11 @@ func describeCall(question Question, form object, isOnlyQuestion bool) call {
 	for _, part := range append([]string{question.Subject, question.Body}, question.Options...) {
 		fmt.Fprintf(hash, "%d:%s", len(part), part)
 	}
-	var fields []string
-	for name := range form {
-		fields = append(fields, name)
-	}
-	slices.Sort(fields)
 	valuesText, _ := json.Marshal(form) // it sorts the keys of maps
 	shown := content{
 		Digest:  fmt.Sprintf("v1:%x", hash.Sum(nil)), // the same as in the other SDKs
 		Options: question.Options,
-		Fields:  fields,
+		Fields:  slices.Sorted(maps.Keys(form)),
 		Values:  fmt.Sprintf("%x", sha256.Sum256(valuesText)),
 		Strict:  question.Strict || !question.AllowChanges,
 	}
