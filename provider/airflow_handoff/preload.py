@@ -1,4 +1,4 @@
-"""Preload Handoff when Celery imports this module, which its ``imports`` setting names."""
+"""Preload Handoff when a Celery worker or the fork server of a scheduler imports this module."""
 
 from __future__ import annotations
 

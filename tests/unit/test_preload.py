@@ -28,6 +28,20 @@ if errors := sys.modules.get("airflow_handoff._request.errors"):
     assert issubclass(errors.HumanTimeout, HITLTimeoutError), "An import cycle has selected the fallbacks."
 print(json.dumps("airflow_handoff.operators.function_requests" in sys.modules))
 """
+FORK_SERVER = """
+import json, multiprocessing, sys
+from concurrent.futures import ProcessPoolExecutor
+sys.argv = ["airflow", "scheduler"]
+multiprocessing.set_start_method("forkserver")
+multiprocessing.set_forkserver_preload(["wave"])
+from airflow.jobs.job import Job
+Job()
+with ProcessPoolExecutor(1) as worker:
+    modules = worker.submit(eval, "list(__import__('sys').modules)").result()
+    from airflow.plugins_manager import get_plugin_info
+    plugins = [plugin["name"] for plugin in worker.submit(get_plugin_info, ["macros"]).result()]
+print(json.dumps([modules, plugins]))
+"""
 SIDE_EFFECTS = """
 import json, logging, os, signal, sys, warnings
 import psutil
@@ -114,6 +128,15 @@ def test_the_plugin_preloads_in_a_scheduler(is_lazy):
     is_loaded, output = run_program(program, executor="LocalExecutor", lazy_load_plugins=is_lazy)
     assert is_loaded
     assert "Could not preload" not in output
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_lazy", ["True", pytest.param("False", marks=pytest.mark.full)])
+def test_the_workers_of_a_fork_server_are_preloaded(is_lazy):
+    """That is the default on Python 3.14. They keep the modules that the site has configured."""
+    (modules, plugins), _ = run_program(FORK_SERVER, executor="LocalExecutor", lazy_load_plugins=is_lazy)
+    assert {"wave", "airflow_handoff.operators.function_requests"} <= set(modules)
+    assert "handoff" in plugins
 
 
 @pytest.mark.slow

@@ -32,6 +32,22 @@ def is_scheduler() -> bool:
     return multiprocessing.parent_process() is None
 
 
+def preload_in_fork_server(module: str) -> None:
+    """Have the fork server import a module, if that starts LocalExecutor's workers, as on Python 3.14."""
+    import multiprocessing
+
+    # Without allow_none, this would fix the method before Airflow has applied its setting.
+    method = multiprocessing.get_start_method(allow_none=True) or multiprocessing.get_all_start_methods()[0]
+    if method != "forkserver":
+        return
+    from multiprocessing import forkserver
+
+    # No public function returns this list, which has the modules of `mp_forkserver_preload`.
+    configured = forkserver._forkserver._preload_modules  # type: ignore[attr-defined]
+    # Importing Airflow can load the plugins, so it must not happen in the middle of importing one.
+    multiprocessing.set_forkserver_preload([*configured, "airflow", module])
+
+
 def _read_executor_setting() -> str:
     """Return the names or class paths of all executors. Loading them would import their providers."""
     from airflow.configuration import conf

@@ -10,7 +10,11 @@ from airflow.configuration import conf
 from airflow.plugins_manager import AirflowPlugin
 
 from airflow_handoff._preloading import preload_requests
-from airflow_handoff.compat.executors import is_scheduler, is_scheduler_with_local_executor
+from airflow_handoff.compat.executors import (
+    is_scheduler,
+    is_scheduler_with_local_executor,
+    preload_in_fork_server,
+)
 from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 
 if TYPE_CHECKING:
@@ -121,3 +125,4 @@ class HandoffPlugin(AirflowPlugin):
             wrap_scheduler()
         if is_scheduler_with_local_executor():
             preload_requests()
+            preload_in_fork_server("airflow_handoff.preload")
