@@ -10,6 +10,8 @@ import importlib
 import logging
 import sys
 
+from airflow_handoff.compat.executors import preload_in_fork_server
+
 #: These, with their own imports, run an approval with assignees, a form, a result, a timer or a rejection.
 _MODULES = (
     "_lint.checks",
@@ -53,3 +55,12 @@ def preload_requests() -> None:
         _build_schemas()
     except Exception:  # The scheduler or worker must start for the other Dags.
         logging.getLogger(__name__).exception("Could not preload Handoff, so each task loads it by itself.")
+
+
+def preload_workers() -> None:
+    """Preload Handoff in a scheduler, and in its fork server if it uses one. An error is only logged."""
+    preload_requests()
+    try:
+        preload_in_fork_server("airflow_handoff.preload")
+    except AttributeError:  # It reads a private attribute of multiprocessing.
+        logging.getLogger(__name__).exception("Could not preload Handoff in the fork server.")

@@ -140,6 +140,17 @@ def test_the_workers_of_a_fork_server_are_preloaded(is_lazy):
 
 
 @pytest.mark.slow
+def test_an_unknown_fork_server_is_logged_and_keeps_the_plugin():
+    """Its list of modules is private, so another Python can lack it."""
+    before = (
+        "import multiprocessing.forkserver; multiprocessing.set_start_method('forkserver'); "
+        "del multiprocessing.forkserver._forkserver._preload_modules"
+    )
+    _, output = run_program(SCHEDULER.format(before=before), executor="LocalExecutor")
+    assert "Could not preload" in output
+
+
+@pytest.mark.slow
 def test_a_failed_preload_is_logged_and_keeps_the_plugin():
     """The tasks of other Dags must still run."""
     program = SCHEDULER.format(before='sys.modules["airflow_handoff._request.runner"] = None')

@@ -9,12 +9,8 @@ import jinja2
 from airflow.configuration import conf
 from airflow.plugins_manager import AirflowPlugin
 
-from airflow_handoff._preloading import preload_requests
-from airflow_handoff.compat.executors import (
-    is_scheduler,
-    is_scheduler_with_local_executor,
-    preload_in_fork_server,
-)
+from airflow_handoff._preloading import preload_workers
+from airflow_handoff.compat.executors import is_scheduler, is_scheduler_with_local_executor
 from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 
 if TYPE_CHECKING:
@@ -124,5 +120,4 @@ class HandoffPlugin(AirflowPlugin):
 
             wrap_scheduler()
         if is_scheduler_with_local_executor():
-            preload_requests()
-            preload_in_fork_server("airflow_handoff.preload")
+            preload_workers()
