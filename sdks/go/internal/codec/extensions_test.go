@@ -77,8 +77,11 @@ func TestAnEmbeddedMapKeepsPythonTypes(t *testing.T) {
 		Rest map[string]any `json:",embed"`
 	}
 	want := row{map[string]any{"fee": Decimal("1.50"), "wait": TimeDelta{time.Minute}}}
-	if got := must(decodeAs[row](must(Append(nil, want)))); !reflect.DeepEqual(got, want) {
-		t.Errorf("got %#v", got)
+	if got := must(decodeAs[row](must(Append(nil, want.Rest)))); !reflect.DeepEqual(got, want) {
+		t.Errorf("read %#v", got)
+	}
+	if got := must(decodeAs[map[string]any](must(Append(nil, want)))); !reflect.DeepEqual(got, want.Rest) {
+		t.Errorf("wrote %#v", got)
 	}
 }
 
