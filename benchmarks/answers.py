@@ -28,7 +28,7 @@ from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -306,7 +306,7 @@ def vote_at_once(stack: Stack, voters: list[str]) -> tuple[float, bool]:
             lambda: stack.answer("eight", run_id, "ask", "Approve", user=user)
         ).status_code
 
-    began = datetime.now(timezone.utc)
+    began = datetime.now(UTC)
     with ThreadPoolExecutor(len(voters)) as pool:
         statuses = set(pool.map(vote, voters))
     state = stack.wait_run("eight", run_id)

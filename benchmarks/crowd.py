@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import time
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from benchmarks.common import list_process_trees, read_cpu_seconds
@@ -46,7 +46,7 @@ def measure_votes(version: str, count: int) -> dict[str, float]:
 
         server = list_process_trees(stack.pids["api-server"])
         cpu_before = read_cpu_seconds(server, include_exited=False)
-        began = datetime.now(timezone.utc)
+        began = datetime.now(UTC)
         with ThreadPoolExecutor(count) as pool:
             statuses = list(pool.map(send_vote, voters))
         if statuses != [200] * count:

@@ -15,7 +15,7 @@ import time
 import zipfile
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import IO, Any
 from xml.etree import ElementTree
@@ -82,7 +82,7 @@ def measure_xlsxwriter(rows: list[Row]) -> float:
 
 def download_export(server: Server, days: int, file: IO[bytes]) -> None:
     """Save the History page's export of the last *days*."""
-    since = datetime.now(timezone.utc) - timedelta(days=days)
+    since = datetime.now(UTC) - timedelta(days=days)
     url = f"/handoff/history/export?since={since:%Y-%m-%d}"
     with server.stack.client().stream("GET", url, timeout=None) as reply:
         file.writelines(reply.raise_for_status().iter_bytes())

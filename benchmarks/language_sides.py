@@ -19,7 +19,7 @@ import tempfile
 import time
 import uuid
 from collections.abc import Callable, Iterator
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from pathlib import Path
 from typing import Any
@@ -44,7 +44,7 @@ class Client:
         """Return a task context."""
         from airflow.sdk.api.datamodels._generated import TIRunContext
 
-        now = datetime.now(tz=timezone.utc).isoformat()
+        now = datetime.now(tz=UTC).isoformat()
         run = {
             "dag_id": "d", "run_id": "r", "logical_date": None, "data_interval_start": None,
             "data_interval_end": None, "run_after": now, "start_date": now, "end_date": None,

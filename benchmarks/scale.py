@@ -18,7 +18,7 @@ import tempfile
 import time
 import zipfile
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import IO, Any
 
@@ -194,7 +194,7 @@ def main() -> None:
         print(f"adding {ANSWERED:,} answered requests", flush=True)
         add_runs(url, "answered", range(ANSWERED), days=DAYS)
         for days in (DAYS // 10, DAYS + 1):
-            since = f"{datetime.now(timezone.utc) - timedelta(days=days):%Y-%m-%d}"
+            since = f"{datetime.now(UTC) - timedelta(days=days):%Y-%m-%d}"
             results["exports"].append(server.measure_export(since, count_answers(url, f"{since}T00:00Z")))
             print(results["exports"][-1], flush=True)
         for start, size in zip((0, *PENDING), PENDING, strict=False):

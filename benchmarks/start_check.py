@@ -16,7 +16,7 @@ import statistics
 import sys
 import time
 from collections.abc import Callable
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any, NamedTuple
 from unittest import mock
 
@@ -83,7 +83,7 @@ def measure_starts(airflow: Deployment, dag_id: str, shape: Shape, rounds: int) 
         "authorization": f"Bearer {_jwt_generator().generate({'sub': str(ti.id), 'scope': 'execution'})}"
     }
     body = {"state": "running", "hostname": "worker", "unixname": "airflow", "pid": 1}
-    body["start_date"] = datetime.now(timezone.utc).isoformat()
+    body["start_date"] = datetime.now(UTC).isoformat()
     times: dict[bool, list[float]] = {False: [], True: []}
     with create_session() as session:
         session.execute(update(TaskInstance).filter_by(dag_id=dag_id, run_id="R").values(state="success"))

@@ -11,7 +11,7 @@ import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import httpx
@@ -103,7 +103,7 @@ def _find_program(name: str) -> str:
 
 def _write_key_pair(home: Path) -> tuple[Path, Path]:
     """Write a self-signed certificate with its key, and a copy without the key."""
-    key, now = ec.generate_private_key(ec.SECP256R1()), datetime.now(timezone.utc)
+    key, now = ec.generate_private_key(ec.SECP256R1()), datetime.now(UTC)
     name = x509.Name.from_rfc4514_string("CN=handoff-tests")
     certificate = (
         x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number())

@@ -13,7 +13,7 @@ import inspect
 import json
 import secrets
 from collections.abc import Iterator
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 from unittest import mock
 
@@ -95,7 +95,7 @@ def start(database_url: str) -> Iterator[Deployment]:
         initdb()
         DagBundlesManager().sync_bundles_to_db()
         client = TestClient(create_app(), base_url=BASE_URL, follow_redirects=False)
-        with client, time_machine.travel(datetime.now(timezone.utc).timestamp()) as clock:
+        with client, time_machine.travel(datetime.now(UTC).timestamp()) as clock:
             yield Deployment(client, clock, emails, slack)
 
 
@@ -298,7 +298,7 @@ class Deployment:
     def _event(ti, session):
         """Return the event with which the scheduler (3.3+) or a trigger resumes a suspended task."""
         row = session.get(HITLDetail, ti.id)
-        now, is_late = datetime.now(timezone.utc), False
+        now, is_late = datetime.now(UTC), False
         due = ti.trigger.kwargs.get("timeout_datetime") if ti.trigger else ti.trigger_timeout
         if not row.responded_at:
             if not (is_late := bool(due and due < now)):
@@ -350,7 +350,7 @@ class Deployment:
 
         with create_session(scoped=False) as session:
             queued = session.get(TaskInstance, ti.id)
-            queued.state, queued.queued_dttm = "queued", datetime.now(timezone.utc)
+            queued.state, queued.queued_dttm = "queued", datetime.now(UTC)
         token = _jwt_generator().generate({"sub": str(ti.id), "scope": "execution"})
         transport = _httpx.MockTransport(forward_as_server)
         client = sdk_client.Client(base_url=f"{BASE_URL}/execution/", token=token, transport=transport)

@@ -7,7 +7,7 @@ import json
 import uuid
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from types import SimpleNamespace
 from typing import Any
 
@@ -20,7 +20,7 @@ from packaging.version import Version
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 
 SINCE_32 = Version(airflow.__version__).release >= (3, 2)
-WHEN = datetime(2026, 3, 1, 12, tzinfo=timezone.utc)
+WHEN = datetime(2026, 3, 1, 12, tzinfo=UTC)
 SUSPENDED = "awaiting_input" if HAS_AWAITING_INPUT else "deferred"
 RUN_ID = "manual__1"
 ADA = {"id": "1", "name": "ada"}
@@ -153,8 +153,8 @@ class Outcome:
         until = self.message.trigger_kwargs["timeout_datetime"]
         until = _deserialize(until)
         if isinstance(until, (int, float)):
-            until = datetime.fromtimestamp(until, timezone.utc)
-        return None if until is None else (until - datetime.now(timezone.utc)).total_seconds()
+            until = datetime.fromtimestamp(until, UTC)
+        return None if until is None else (until - datetime.now(UTC)).total_seconds()
 
 
 class Driver:

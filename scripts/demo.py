@@ -20,7 +20,7 @@ import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -240,7 +240,7 @@ def create_signed_link(stack: Stack, run_id: str, user: str) -> str:
         ti_id=seen["task_instance"]["id"],
         digest=seen["handoff"]["digest"],
         user=Respondent(id=user, name=user),
-        expires_at=datetime.now(timezone.utc) + timedelta(hours=1),
+        expires_at=datetime.now(UTC) + timedelta(hours=1),
     )
     return build_signed_link_url(stack.url, LinkKeys.parse(LINK_KEY).sign_claim(claim))
 

@@ -66,7 +66,7 @@ class Environment:
 
 
 ENVIRONMENTS = {
-    "3.1": Environment("3.1.3", {"sqlalchemy": "1.4", "pandas": "2.1"}, python="3.10"),
+    "3.1": Environment("3.1.3", {"sqlalchemy": "1.4", "pandas": "2.1"}, python="3.11"),
     "3.2": Environment("3.2.2", {"sqlalchemy": "2.0", "pandas": "3"}),
     "3.3": Environment("3.3.2", {"sqlalchemy": "2.0", "pandas": "3"}, groups=("test", "git")),
     "3.4": Environment(
@@ -87,7 +87,7 @@ ENVIRONMENTS |= {
     # The oldest supported release, which lacks some APIs of later 3.1 releases.
     "3.1.0": replace(ENVIRONMENTS["3.1"], airflow="3.1.0"),
     # The release on which the upgrade fixtures for Airflow 3.1 were recorded.
-    "3.1.8": Environment("3.1.8", {"sqlalchemy": "2.0"}, python="3.10"),
+    "3.1.8": Environment("3.1.8", {"sqlalchemy": "2.0"}, python="3.11"),
     # These executors have their own environment, because they slow down Airflow's start.
     "3.4-executors": replace(
         ENVIRONMENTS["3.4"],

@@ -51,7 +51,7 @@ def find_uv() -> Path:
 
 
 def find_python(version: str) -> Path:
-    """Return an interpreter of a version such as ``3.10``, installing it from conda-forge if necessary."""
+    """Return an interpreter of a version such as ``3.11``, installing it from conda-forge if necessary."""
     try:
         return Path(run_uv("python", "find", "--system", "--no-project", version).strip())
     except InstallError:

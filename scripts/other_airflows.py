@@ -63,11 +63,8 @@ class Installation:
 
 
 def list_installations() -> list[Installation]:
-    """Return each release on its oldest Python and its release day, and two with the latest packages."""
-    installations = []
-    for release, day in RELEASE_DAYS.items():
-        python = "3.10" if release.startswith(("3.1.", "3.2.", "3.3.")) else "3.11"
-        installations.append(Installation(release, python, day))
+    """Return each release on the oldest Python and its release day, and two with the latest packages."""
+    installations = [Installation(release, "3.11", day) for release, day in RELEASE_DAYS.items()]
     # Airflow 3.1 cannot load a Fernet key with later versions of cryptography.
     installations.append(Installation("3.1.8", "3.11", bounds=["cryptography<51"]))
     installations.append(Installation(ENVIRONMENTS[NEWEST].airflow, "3.14"))

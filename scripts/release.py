@@ -19,7 +19,7 @@ import subprocess
 import sys
 import tempfile
 import zipfile
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
@@ -93,7 +93,7 @@ def build_go(module: str, target: Path) -> str:
     folder = target / re.sub("[A-Z]", lambda found: f"!{found[0].lower()}", module) / "@v"
     folder.mkdir(parents=True)
     (folder / "list").write_text(f"{version}\n")
-    now = datetime.now(tz=timezone.utc).isoformat(timespec="seconds")
+    now = datetime.now(tz=UTC).isoformat(timespec="seconds")
     (folder / f"{version}.info").write_text(json.dumps({"Version": version, "Time": now}))
     (folder / f"{version}.mod").write_text(named.sub(module, (sources / "go.mod").read_text()))
     with zipfile.ZipFile(folder / f"{version}.zip", "w", zipfile.ZIP_DEFLATED) as packed:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import subprocess
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from email.parser import Parser
 from pathlib import Path
 
@@ -25,7 +25,7 @@ def version(root: Path = ROOT) -> str:
         return f"{NEXT}.dev0"
     if f"v{NEXT}" in git(root, "tag", "--points-at", "HEAD").split():
         return NEXT
-    when = datetime.fromtimestamp(int(commits[0]), timezone.utc)
+    when = datetime.fromtimestamp(int(commits[0]), UTC)
     return f"{NEXT}.dev{when:%Y%m%d%H%M%S}{commits.count(commits[0]) - 1:02}"
 
 

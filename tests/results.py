@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from html.parser import HTMLParser
 
@@ -33,7 +33,7 @@ PIECES = [
 texts = st.lists(st.sampled_from(PIECES), max_size=5).map("".join)
 decimals = st.decimals(-(10**18), 10**18, places=2) | st.decimals(-1, 1, places=5)
 dates = st.dates(date(1990, 1, 1), date(2090, 1, 1))
-instants = st.datetimes(datetime(1990, 1, 1), datetime(2090, 1, 1), timezones=st.just(timezone.utc))
+instants = st.datetimes(datetime(1990, 1, 1), datetime(2090, 1, 1), timezones=st.just(UTC))
 
 
 class Line(BaseModel):

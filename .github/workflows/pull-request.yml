@@ -37,12 +37,12 @@ jobs:
       GIT_CONFIG_KEY_0: safe.directory
       GIT_CONFIG_VALUE_0: "*"
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/toolchains
-      - uses: mamba-org/setup-micromamba@v2 # Installs Python 3.10.
+      - uses: mamba-org/setup-micromamba@v2 # Installs Python 3.11.
         if: matrix.target != 'test'
       - run: scripts/install-tools.sh
         if: matrix.target == 'test-system'

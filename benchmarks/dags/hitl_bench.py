@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from airflow.sdk import DAG, task, task_group
@@ -22,7 +22,7 @@ def bench(kind: str, operator: Any, size: str, count: int) -> DAG:
     with DAG(
         dag_id=f"bench_{kind}_{size}",
         schedule=None,
-        start_date=datetime(2026, 1, 1, tzinfo=timezone.utc),
+        start_date=datetime(2026, 1, 1, tzinfo=UTC),
         max_active_tasks=512,
     ) as dag:
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Callable, Sequence
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 
 def decode_unpadded_base64(text: str) -> bytes:
@@ -35,7 +35,7 @@ def format_time_distance(
 
     :param rounding: It rounds down by default, so that a deadline never seems later than it is.
     """
-    seconds = (timestamp - (now or datetime.now(timezone.utc))).total_seconds()
+    seconds = (timestamp - (now or datetime.now(UTC))).total_seconds()
     for unit_seconds, unit in ((86_400, "days"), (3_600, "hours"), (60, "minutes")):
         if abs(seconds) >= 2 * unit_seconds:
             number = rounding(abs(seconds) / unit_seconds)

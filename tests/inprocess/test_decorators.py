@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
@@ -326,7 +326,7 @@ def test_asking_two_questions(human: Human) -> None:
 
     def charge() -> datetime:
         TIMES["charged"] = TIMES.get("charged", 0) + 1
-        return datetime(2026, 3, TIMES["charged"], tzinfo=timezone.utc)
+        return datetime(2026, 3, TIMES["charged"], tzinfo=UTC)
 
     @dag(schedule=None)
     def flow():
@@ -338,7 +338,7 @@ def test_asking_two_questions(human: Human) -> None:
             second = ask(
                 "How much?", name="amount", form=Expense, assigned_users=["grace"], body=first.choice
             )
-            assert charged == datetime(2026, 3, 1, tzinfo=timezone.utc)
+            assert charged == datetime(2026, 3, 1, tzinfo=UTC)
             return [first.choice, second.form.amount, second.respondent.id, second.form.purpose]
 
         talk()

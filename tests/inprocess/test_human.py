@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from typing import Any
 
 import pytest
@@ -111,13 +111,13 @@ def test_an_order_is_kept(human: Human) -> None:
 
 def test_timeouts_need_no_waiting(human: Human) -> None:
     """The clock advances for the tasks and is restored afterwards."""
-    before = datetime.now(timezone.utc)
+    before = datetime.now(UTC)
     human.will_time_out("ask")
     run = human.run(one(response_timeout=timedelta(days=3), retries=2))
     assert run.states == {"ask": "failed", "after": "upstream_failed"}
     assert isinstance(run.errors["ask"], HumanTimeout)
     assert run.tries("ask") == 1
-    assert datetime.now(timezone.utc) - before < timedelta(hours=1)
+    assert datetime.now(UTC) - before < timedelta(hours=1)
 
 
 def test_defaults_apply_on_timeout(human: Human) -> None:
@@ -359,7 +359,7 @@ def test_task_side_validation_reopens_the_request(human: Human) -> None:
 def test_stuck_run_is_aborted(human: Human) -> None:
     """Here a task depends on its failed previous run."""
 
-    @dag(schedule=None, dag_id="stuck", start_date=datetime(2026, 1, 1, tzinfo=timezone.utc))
+    @dag(schedule=None, dag_id="stuck", start_date=datetime(2026, 1, 1, tzinfo=UTC))
     def flow():
         @task(depends_on_past=True)
         def never():
@@ -374,7 +374,7 @@ def test_stuck_run_is_aborted(human: Human) -> None:
 
 def test_run_without_tasks_is_not_a_success(human: Human) -> None:
     """Airflow creates no task instances before the start date."""
-    with DAG("future", start_date=datetime(2099, 1, 1, tzinfo=timezone.utc)) as future:
+    with DAG("future", start_date=datetime(2099, 1, 1, tzinfo=UTC)) as future:
         ApprovalOperator(task_id="approve", subject="Pay?")
     with pytest.raises(RunStuck, match="future"):
         human.run(future)

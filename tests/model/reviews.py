@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from html.parser import HTMLParser
 from urllib.parse import urlencode
 
@@ -90,7 +90,7 @@ def released(run):
 def link(run, user, option=None):
     """Return a signed link."""
     ti_id = str(run.airflow.task_instance(run.dag_id, "review").id)
-    until = datetime.now(timezone.utc) + timedelta(hours=1)
+    until = datetime.now(UTC) + timedelta(hours=1)
     claim = LinkClaim(ti_id, run.request()["digest"], Respondent.from_value(user), until, option)
     return build_signed_link_url("http://testserver", load_link_keys().sign_claim(claim))
 

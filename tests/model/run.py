@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import itertools
 import re
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from html.parser import HTMLParser
 from types import SimpleNamespace
 from urllib.parse import urlencode
@@ -202,7 +202,7 @@ class Run:
 
     def delegate(self, user, to):
         """Let *to* answer for *user*."""
-        until = datetime.now(timezone.utc) + timedelta(days=90)
+        until = datetime.now(UTC) + timedelta(days=90)
         self.ok(user, "POST", "/handoff/v1/delegations", to=to, until=until.isoformat())
 
     def revoke_delegation(self, user, to):

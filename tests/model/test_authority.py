@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from airflow.models import Variable
@@ -236,7 +236,7 @@ def test_an_open_request_keeps_its_rules_until_it_is_cleared(airflow):
 
 
 def delegate_to(run, receiver):
-    until = datetime.now(timezone.utc) + timedelta(days=1)
+    until = datetime.now(UTC) + timedelta(days=1)
     return run.ok("ada", "POST", "/handoff/v1/delegations", to=receiver, until=until.isoformat())
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from airflow.sdk import task
@@ -92,7 +92,7 @@ def test_rule_applies_after_a_clear_unless_a_user_objected_to_the_same_question(
 @pytest.mark.parametrize("change", ["rule", *mark_full("due date")])
 def test_objection_follows_its_item_to_another_map_index(airflow, change):
     items, rules = ["A", "B"], [False]
-    due_date = datetime.now(timezone.utc) + TIMEOUT
+    due_date = datetime.now(UTC) + TIMEOUT
 
     def build():
         arguments = {

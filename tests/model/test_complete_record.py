@@ -9,7 +9,7 @@ import io
 import re
 import zlib
 from contextlib import suppress
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from unittest import mock
 
 import pytest
@@ -226,7 +226,7 @@ def test_an_earlier_question_does_not_reveal_what_another_user_entered(airflow):
 
 
 def test_a_delegate_is_not_taken_for_her_delegator(airflow):
-    until = (datetime.now(timezone.utc) + timedelta(days=1)).isoformat()
+    until = (datetime.now(UTC) + timedelta(days=1)).isoformat()
     assert airflow.call(
         "ada", "POST", "/handoff/v1/delegations", json={"to": "bob", "until": until}
     ).is_success

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from dev import invoices
@@ -29,7 +29,7 @@ ARGUMENTS = {
 def link(run, user):
     """Return a link that is valid for an hour."""
     ti_id = str(run.airflow.task_instance(run.dag_id, "review").id)
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     claim = LinkClaim(
         ti_id, run.request()["digest"], Respondent.from_value(user), now + timedelta(hours=1), created_at=now
     )

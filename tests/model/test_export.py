@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 import tempfile
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 
 import pytest
@@ -295,7 +295,7 @@ def test_download_follows_the_history_filters(airflow):
     vote(run, "ada", comment="=1/2")
     airflow.clock.shift(timedelta(days=2))
     run.advance()
-    today = datetime.now(timezone.utc).date()
+    today = datetime.now(UTC).date()
     rows, about = download_decisions(run, text="söhne gmbh")
     assert [(row["Decision"], row.get("Comment")) for row in rows] == [("answer", "=1/2"), ("timeout", None)]
     assert json.loads(rows[0]["Values"]) == {"supplier": "Müller & Söhne GmbH"}

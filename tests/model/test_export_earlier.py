@@ -9,7 +9,7 @@ from __future__ import annotations
 import io
 import json
 import os
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -46,7 +46,7 @@ def restored(airflow, release):
         airflow.deploy(dag)
     with create_session() as session:
         for row in sorted(rows, key=lambda row: row["id"]):
-            when = datetime.fromisoformat(row["dttm"]).replace(tzinfo=timezone.utc)
+            when = datetime.fromisoformat(row["dttm"]).replace(tzinfo=UTC)
             values = {name: row.get(name) for name in COLUMNS}
             session.execute(insert(Log.__table__).values(dttm=when, dag_id=prefix + row["dag_id"], **values))
     yield prefix

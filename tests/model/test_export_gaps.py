@@ -6,7 +6,7 @@ import hashlib
 import io
 import json
 import zipfile
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from airflow.models import Log
@@ -163,7 +163,7 @@ def test_exclusions_of_an_unread_answer_are_cancelled_by_a_clear(airflow):
 def test_date_as_until_includes_that_day(airflow):
     run = Run(airflow, APPROVAL)
     run.approve()
-    day = datetime.fromisoformat(read_entries(run)[0]["when"][:19]).replace(tzinfo=timezone.utc).date()
+    day = datetime.fromisoformat(read_entries(run)[0]["when"][:19]).replace(tzinfo=UTC).date()
     for full in (False, True):
         assert len(read_entries(run, since=str(day), until=str(day), full=full)) == 1
         assert read_entries(run, until=str(day - timedelta(days=1)), full=full) == []

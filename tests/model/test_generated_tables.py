@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import random
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 
 import pytest
@@ -16,7 +16,7 @@ from tests.tiers import list_seeds
 from airflow_handoff.decorators import Question
 from airflow_handoff.server.pages.table import grid
 
-START = datetime(2027, 1, 4, tzinfo=timezone.utc)
+START = datetime(2027, 1, 4, tzinfo=UTC)
 #: For each column: a random value, how a user types it, and how the text in its control is read.
 COLUMNS = {
     "amount": (
@@ -30,7 +30,7 @@ COLUMNS = {
     "seen": (
         lambda r: START + timedelta(minutes=r.randrange(9999)),
         lambda at: f"{at:%Y-%m-%dT%H:%M}",
-        lambda text: datetime.fromisoformat(text).replace(tzinfo=timezone.utc),
+        lambda text: datetime.fromisoformat(text).replace(tzinfo=UTC),
     ),
     "note": (
         lambda r: r.choice([None, "Bürobedarf", "a\nb", "<b>&amp;", "=1+1", "007", "x" * 30]),
@@ -148,7 +148,7 @@ def shown(page):
 def is_cell_of(cell, value):
     """Return whether a spreadsheet cell has a value. Its dates count days from 30 December 1899."""
     if isinstance(value, datetime):
-        days = (value - datetime(1899, 12, 30, tzinfo=timezone.utc)) / timedelta(days=1)
+        days = (value - datetime(1899, 12, 30, tzinfo=UTC)) / timedelta(days=1)
         return cell == pytest.approx(days, abs=1e-6) or cell == f"{value:%Y-%m-%dT%H:%M:%S}Z"
     if isinstance(value, date):
         return cell == (value - date(1899, 12, 30)).days

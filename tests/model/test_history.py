@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from airflow.providers.fab.auth_manager.models import Role
@@ -203,7 +203,7 @@ def test_search_finds_only_the_mapped_item_with_the_vote(airflow, monkeypatch):
 def test_date_range_can_be_widened(airflow, is_deleted):
     run = Run(airflow, APPROVAL)
     run.approve()
-    day = datetime.now(timezone.utc).date()
+    day = datetime.now(UTC).date()
     if is_deleted:
         run.ok("rita", "DELETE", run.path)
     airflow.clock.shift(timedelta(days=32))

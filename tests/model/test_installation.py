@@ -6,7 +6,7 @@ import io
 import re
 import sys
 import zipfile
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -140,7 +140,7 @@ def test_runtime_task_runs_a_program(airflow, tmp_path):
 
 
 def test_backfill_of_another_dag_creates_its_runs(airflow):
-    with DAG("unrelated", schedule="@daily", start_date=datetime(2025, 1, 1, tzinfo=timezone.utc)) as dag:
+    with DAG("unrelated", schedule="@daily", start_date=datetime(2025, 1, 1, tzinfo=UTC)) as dag:
         EmptyOperator(task_id="nothing")
     airflow.deploy(dag)
     backfill = {"dag_id": "unrelated", "from_date": "2025-03-01T00:00:00Z", "to_date": "2025-03-03T00:00:00Z"}

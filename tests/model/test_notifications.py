@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from unittest.mock import Mock
 
 import pytest
@@ -27,7 +27,7 @@ def wait(run, **duration):
 @pytest.mark.full
 def test_timers_pause_over_the_weekend(airflow):
     """A request from Friday noon is reminded on Monday, escalated on Tuesday and approved on Wednesday."""
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     airflow.clock.shift(timedelta(days=11 - now.weekday(), hours=12 - now.hour))
     run = Run(
         airflow,
@@ -51,7 +51,7 @@ def test_timers_pause_over_the_weekend(airflow):
 @pytest.mark.parametrize("convert", [str, *mark_full(lambda due: due, lambda due: due.replace(tzinfo=None))])
 def test_a_datetime_is_a_due_date(airflow, convert):
     """A template renders it as a string."""
-    due = convert(datetime.now(timezone.utc) + timedelta(hours=3))
+    due = convert(datetime.now(UTC) + timedelta(hours=3))
     run = Run(airflow, APPROVAL, response_timeout=due, defaults="Approve")
     wait(run, hours=2)
     assert run.state() == "pending"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import html
 import json
 import re
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from airflow.models import Log
@@ -210,7 +210,7 @@ def test_cli_shows_the_timeout_of_the_run_if_that_comes_first(airflow, cli):
     assert re.search(r"in \d min", cli("pending", "--dag-id", run.dag_id).output)
     assert "the Dag run fails" in cli("show", f"{run.dag_id}/R/ask").output
     expires_at = datetime.fromisoformat(read_detail(run)["handoff"]["expires_at"].replace("Z", "+00:00"))
-    assert expires_at > datetime.now(timezone.utc) + timedelta(hours=23)
+    assert expires_at > datetime.now(UTC) + timedelta(hours=23)
 
 
 @pytest.mark.full

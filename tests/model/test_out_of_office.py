@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import html
 import re
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from tests.model.run import Forms, Run
@@ -15,7 +15,7 @@ WEEK = timedelta(days=7)
 
 
 def day(offset):
-    return str(datetime.now(timezone.utc).date() + timedelta(days=offset))
+    return str(datetime.now(UTC).date() + timedelta(days=offset))
 
 
 def submit(airflow, user="ada", **values):

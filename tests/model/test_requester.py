@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import itertools
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 from airflow.models import DagRun, Log
@@ -26,7 +26,7 @@ _NUMBERS = itertools.count()
 def deploy(airflow, *, approval=True):
     """Deploy a daily Dag that produces an asset, and return its ID."""
     dag_id = f"requester_{next(_NUMBERS)}"
-    with DAG(dag_id, schedule="@daily", start_date=datetime(2025, 1, 1, tzinfo=timezone.utc)) as dag:
+    with DAG(dag_id, schedule="@daily", start_date=datetime(2025, 1, 1, tzinfo=UTC)) as dag:
         EmptyOperator(task_id="produce", outlets=[Asset(dag_id)])
         if approval:
             ApprovalOperator(task_id="ask", subject="Pay?", allow_self_approval=False)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 
 import pytest
@@ -34,7 +34,7 @@ class Scheduler:
             queued = session.get(TaskInstance, ti.id)
             queued.state, queued.queued_dttm, queued.queued_by_job_id = (
                 "queued",
-                datetime.now(timezone.utc),
+                datetime.now(UTC),
                 1,
             )
         self.executor.fail(

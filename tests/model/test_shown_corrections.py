@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from typing import Literal
 
@@ -182,9 +182,7 @@ class Shipment(BaseModel):
     speed: Literal["normal", "express"]
 
 
-SHIPMENT = Shipment(
-    leaves=datetime(2027, 1, 29, 9, tzinfo=timezone.utc), due=date(2027, 2, 1), speed="normal"
-)
+SHIPMENT = Shipment(leaves=datetime(2027, 1, 29, 9, tzinfo=UTC), due=date(2027, 2, 1), speed="normal")
 
 
 @pytest.mark.parametrize("event", ["answered", "corrected", "restored"])

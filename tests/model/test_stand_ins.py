@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from dev.payments import Payments
@@ -77,7 +77,7 @@ def test_distinct_from_excludes_the_user_whose_slot_a_stand_in_has_filled(airflo
         first >> ApprovalOperator(task_id="second", subject="Pay?", distinct_from="first")
 
     run = Payments(airflow, build)
-    until = (datetime.now(timezone.utc) + timedelta(days=1)).isoformat()
+    until = (datetime.now(UTC) + timedelta(days=1)).isoformat()
     assert run.call("dan", "POST", "/handoff/v1/delegations", to="cleo", until=until).is_success
     run.answer("first", "Approve", user="cleo")
     run.answer("first", "Approve", user="bob")

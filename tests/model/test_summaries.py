@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 from airflow.sdk import task, task_group
@@ -55,7 +55,7 @@ def test_deleted_approval_is_undecided(airflow, require, paid):
 
 @pytest.mark.full
 def test_approval_that_airflow_leaves_out_is_undecided(airflow):
-    later = datetime(2200, 1, 1, tzinfo=timezone.utc)
+    later = datetime(2200, 1, 1, tzinfo=UTC)
     run = Payments(airflow, lambda: summarize(ask("legal", start_date=later), ask_each("finance", ["Pay?"])))
     change(run, "PATCH", run.path, state="failed")
     change(run, "DELETE", run.path)

@@ -6,7 +6,7 @@ import hashlib
 import json
 import os
 import re
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from decimal import Decimal
 
 import pytest
@@ -75,7 +75,7 @@ def test_the_summary_names_reverted_changes_and_fixed_totals(airflow):
 @pytest.mark.parametrize("row_key", ["name", None])
 def test_an_input_says_what_it_conceals(airflow, row_key):
     """Each row appears once, and the columns keep their order after a correction."""
-    at = datetime(2027, 1, 4, 9, 30, 15, 123456, timezone.utc)
+    at = datetime(2027, 1, 4, 9, 30, 15, 123456, UTC)
     rows = [{"name": f"n{number}", "remark": "x" * 99 + " ", "at": at, "id": number} for number in range(6)]
     run = Review(airflow, rows, row_key=row_key, edit=True, required_approvals=2)
     page = run.open("ada")

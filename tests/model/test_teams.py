@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from airflow.api_fastapi.app import get_auth_manager
@@ -62,7 +62,7 @@ def test_users_of_the_team_can_delegate_and_its_op_is_exempt(airflow, restrict_t
     def call_as(users, method, path, **body):
         return [airflow.call(user, method, path, json=body).status_code for user in users]
 
-    delegation = {"to": "bob", "until": (datetime.now(timezone.utc) + timedelta(days=1)).isoformat()}
+    delegation = {"to": "bob", "until": (datetime.now(UTC) + timedelta(days=1)).isoformat()}
     assert call_as(("ada", "viewer"), "POST", "/handoff/v1/delegations", **delegation) == [200, 403]
     assert call_as(("olaf",), "POST", "/handoff/v1/delegations", **delegation, **{"from": "ada"}) == [403]
     hand_over = f"/handoff/v1/dags/{run.dag_id}/runs/R/requests/ask/hand-over"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from dev.payments import Payments, add_step
@@ -59,7 +59,7 @@ def test_clearing_an_overdue_branch_does_not_replace_a_choice_with_the_default(a
     arguments = {
         "options": ["pay", "stop"],
         "defaults": "pay",
-        "response_timeout": datetime.now(timezone.utc) + HOUR,
+        "response_timeout": datetime.now(UTC) + HOUR,
     }
 
     def build():

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from airflow.models import TaskInstance
@@ -75,7 +75,7 @@ def write_answer_to_row(run, user, option):
         row = session.get(HITLDetail, run.airflow.task_instance(run.dag_id, "ask").id)
         row.chosen_options = [option]
         row.responded_by = {"id": str(run.airflow.user_ids[user]), "name": user}
-        row.responded_at = datetime.now(timezone.utc)
+        row.responded_at = datetime.now(UTC)
 
 
 def assert_not_overruled(run, user):
@@ -339,7 +339,7 @@ def test_user_who_was_turned_away_counts_after_a_retry(airflow, impatient):
 )
 @pytest.mark.parametrize(("option", "payments"), [("Reject", 0), ("Approve", 2)])
 def test_clearing_a_rejection_after_its_due_date_does_not_approve(airflow, arguments, option, payments):
-    due_date = datetime.now(timezone.utc) + TIMEOUT
+    due_date = datetime.now(UTC) + TIMEOUT
     run = start_pending_run(airflow, APPROVAL, response_timeout=due_date, **arguments)
     assert run.answer("bob", option).status_code == 200
     pass_deadline(run)
@@ -354,7 +354,7 @@ def test_clearing_a_rejection_after_its_due_date_does_not_approve(airflow, argum
 @pytest.mark.full
 def test_revision_after_the_due_date_does_not_approve(airflow):
     revised = Question(subject="Pay less?", options=("Approve", "Reject"))
-    due_date = datetime.now(timezone.utc) + TIMEOUT
+    due_date = datetime.now(UTC) + TIMEOUT
     run = start_pending_run(
         airflow,
         APPROVAL,

@@ -11,7 +11,7 @@ import json
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -146,7 +146,7 @@ def _param(field: dict[str, Any]) -> Param:
 def start(driver: Driver, case: Mapping[str, Any], task: Any) -> Outcome:
     """Let the task ask, in a run that somebody may have started, with who stands in for whom."""
     driver.triggered_by = case.get("started_by")
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     kept = [
         {"from": item["for"], "to": item["who"], "until": (now + length(item["until"])).isoformat()}
         for item in case.get("stands_in", ())
@@ -159,7 +159,7 @@ def turns(case: Mapping[str, Any], state: RequestState) -> Iterator[Turn]:
     """Run a case through ``decide`` alone, starting from the stored *state*."""
     passed = timedelta()
     for step in steps(case):
-        state, passed, now = aged(state, step.at - passed), step.at, datetime.now(timezone.utc)
+        state, passed, now = aged(state, step.at - passed), step.at, datetime.now(UTC)
         answer = None
         if step.answer is not None and step.who is not None:
             person = Respondent(id=step.who, name=step.who)
@@ -222,7 +222,7 @@ def play(case: Mapping[str, Any], driver: Driver) -> None:
             continue  # Only an answer or a due timer resumes the task.
         rows, now = (
             len(driver.supervisor.list_messages("CreateHITLDetailPayload")),
-            datetime.now(timezone.utc),
+            datetime.now(UTC),
         )
         notified.clear()
         # Only who tells knows who has heard.

@@ -11,7 +11,7 @@ from kit import ask, comm, context, get_xcom, say, set_xcom, succeed, ti
 
 def at(seconds):
     """Return a time from now as RFC 3339."""
-    now = datetime.datetime.now(datetime.timezone.utc)
+    now = datetime.datetime.now(datetime.UTC)
     return (now + datetime.timedelta(seconds=seconds)).isoformat()
 
 
@@ -51,7 +51,7 @@ def reschedule():
 def defer():
     """Defer to a trigger and resume."""
     if context["next_method"] is None:
-        moment = datetime.datetime.now(datetime.timezone.utc).timestamp() + 20
+        moment = datetime.datetime.now(datetime.UTC).timestamp() + 20
         ask(
             "DeferTask",
             state="deferred",

@@ -9,7 +9,7 @@ import os
 import re
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
@@ -49,7 +49,7 @@ def link_of(run: Any, task_id: str, **changed: Any) -> str:
         "ti_id": seen["task_instance"]["id"],
         "digest": seen["handoff"]["digest"],
         "user": MONA,
-        "expires_at": datetime.now(timezone.utc) + timedelta(hours=1),
+        "expires_at": datetime.now(UTC) + timedelta(hours=1),
         **changed,
     }
     return f"{run.stack.url}/handoff/link?token={LinkKeys.parse(LINK_KEY).sign_claim(LinkClaim(**facts))}"

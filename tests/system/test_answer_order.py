@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 from dev.cluster import Cluster
@@ -67,7 +67,7 @@ def test_arrival_decides_whether_a_vote_is_in_time(servers, is_in_time, expected
     assert vote(run, "alice", True) == 200
     with ThreadPoolExecutor() as pool:
         early = pool.submit(vote, run, "bob", True, 1) if is_in_time else None
-        servers.until("the deadline", lambda: (datetime.now(timezone.utc) - deadline).total_seconds() > 2)
+        servers.until("the deadline", lambda: (datetime.now(UTC) - deadline).total_seconds() > 2)
         sent = early or pool.submit(vote, run, "bob", True, 1)
         start_counting(run)
     run.wait_run()

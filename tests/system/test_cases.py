@@ -9,7 +9,7 @@ import json
 import runpy
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import httpx
@@ -66,7 +66,7 @@ class Case(Run):
 
     def delegate(self, user, to):
         """Delegate all votes of a user."""
-        until = datetime.now(timezone.utc) + timedelta(days=1)
+        until = datetime.now(UTC) + timedelta(days=1)
         self.call(user, "POST", "/handoff/v1/delegations", to=to, until=until.isoformat())
 
     def callback(self):

@@ -9,7 +9,7 @@ import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -136,7 +136,7 @@ def test_an_answer_in_the_second_of_a_reminder_or_before_a_deadline(run: Any) ->
             answers[name] = say(run, name, "alice")
             continue
         deadline = datetime.fromisoformat(known["expires_at"])
-        time.sleep(max((deadline - datetime.now(timezone.utc)).total_seconds() - 2, 0))
+        time.sleep(max((deadline - datetime.now(UTC)).total_seconds() - 2, 0))
         answers[name] = say(run, name, "alice")
         if answers[name].status_code == 200:
             at = datetime.fromisoformat(answers[name].json()["responded_at"])
@@ -164,7 +164,7 @@ def test_user_identity(run: Any) -> None:
     assert [user["id"] for user in row(run, "joined")["assigned_users"]] == ["alice"]
     assert [user["id"] for user in row(run, "by_variable")["assigned_users"]] == ["alice", "bob"]
     assert say(run, "by_variable", "carol").status_code == 403
-    until = (datetime.now(timezone.utc) + timedelta(hours=1)).isoformat()
+    until = (datetime.now(UTC) + timedelta(hours=1)).isoformat()
     made = client.post("/handoff/v1/delegations", json={"from": "dora", "to": "operator", "until": until})
     assert (made.status_code, made.json()["open_requests"]) == (200, 1), made.text
     # The row now lists them, so they can also answer in the Airflow UI.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -26,19 +26,19 @@ def test_stored_answers_take_precedence_over_the_deadline(stack):
     suspended_state = stack.suspended_state
     stack.trigger("trigger_restart", run_id=RUN_ID)
     stack.wait_tasks("trigger_restart", RUN_ID, dict.fromkeys(TASKS, suspended_state))
-    suspended_at = datetime.now(timezone.utc)
+    suspended_at = datetime.now(UTC)
     if keeper == "scheduler":  # Answers pass after its first poll following the resume delay.
         stack.until("the scheduler to come by", lambda: _scheduler_seen_at(stack) > suspended_at + SETTLED)
     else:
         time.sleep(3)  # The triggers are polling.
     stack.stop(keeper)
     assert stack.answer("trigger_restart", RUN_ID, "both", "yes", user="alice").status_code == 200
-    late = (datetime.now(timezone.utc) - suspended_at).total_seconds()
+    late = (datetime.now(UTC) - suspended_at).total_seconds()
     assert stack.answer("trigger_restart", RUN_ID, "answered", "yes", user="alice").status_code == 200
     assert late < DEADLINE - 5, (
         f"this machine took {late:.0f} s to answer: the case needs an answer before the deadline"
     )
-    passed = (datetime.now(timezone.utc) - suspended_at).total_seconds()
+    passed = (datetime.now(UTC) - suspended_at).total_seconds()
     time.sleep(max(DEADLINE + 3 - passed, 0))
     stack.start(keeper)
     stack.wait_healthy()

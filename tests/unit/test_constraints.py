@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import re
 import sys
+import tomllib
 from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 
 import pytest
-import tomli
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 from scripts import environment
 
 ROOT = Path(__file__).resolve().parents[2]
-PROJECT = tomli.loads((ROOT / "pyproject.toml").read_text())
+PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
 
 
 def pinned(airflow: str) -> dict[str, str]:
@@ -42,7 +42,6 @@ def wanted(airflow: str) -> list[Requirement]:
     return [r for r in found if r.marker is None or r.marker.evaluate()]
 
 
-@pytest.mark.skipif(sys.version_info < (3, 11), reason="Most constraint files start at Python 3.11.")
 @pytest.mark.parametrize("airflow", list(environment.ENVIRONMENTS))
 def test_every_requirement_is_pinned_and_fits(airflow):
     """After a change of dependencies ``make constraints`` has been run."""

@@ -7,11 +7,11 @@ import configparser
 import json
 import re
 import subprocess
+import tomllib
 from collections.abc import Iterator
 
 import click
 import pytest
-import tomli
 import yaml
 from tests.unit.code_blocks import FENCE, PAGES, ROOT, blocks
 
@@ -23,7 +23,7 @@ GUIDES = sorted(ROOT.glob("sdks/*/README.md"))
 READERS = {
     "json": json.loads,
     "yaml": lambda text: list(yaml.safe_load_all(text)),
-    "toml": tomli.loads,
+    "toml": tomllib.loads,
     "ini": configparser.ConfigParser().read_string,
 }
 
@@ -86,7 +86,7 @@ def test_the_commands_that_the_pages_show_exist(command):
         context = click.Context(handoff)
         assert sub is None or handoff.get_command(context, sub) is not None, f"no such command: {command}"
     else:
-        extras = tomli.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]
+        extras = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]
         for named in re.findall(r"(?:handoff|\.)\[(.*?)\]", command):
             assert set(named.split(",")) <= set(extras)
 

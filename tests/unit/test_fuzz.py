@@ -16,7 +16,7 @@ import re
 import tempfile
 import time
 from collections.abc import Callable, Sequence
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -151,7 +151,7 @@ def read_packed(rng: random.Random, data: bytes) -> None:
 
 def read_link(rng: random.Random, token: bytes) -> None:
     """Read a signed link: only the one that was signed is taken."""
-    KEYS.verify_token(token.decode("latin-1"), datetime(2026, 1, 1, tzinfo=timezone.utc))
+    KEYS.verify_token(token.decode("latin-1"), datetime(2026, 1, 1, tzinfo=UTC))
     assert token == TOKEN
 
 
@@ -184,7 +184,7 @@ EVIDENCE = evidence_text(
 RUNS = b'{"format": 1, "features": {"a": {"3.4": {"airflow": "3.4.0", "passed": ["b"], "failed": []}}}}'
 KEYS = LinkKeys(("a key of tests only",))
 TOKEN = KEYS.sign_claim(
-    LinkClaim("ti", "digest", Respondent(id="ada", name="Ada"), datetime(2027, 1, 1, tzinfo=timezone.utc))
+    LinkClaim("ti", "digest", Respondent(id="ada", name="Ada"), datetime(2027, 1, 1, tzinfo=UTC))
 ).encode()
 MANIFEST = write_manifest(metadata("d", task_options={"one": {"execution_timeout": 2.5}}))
 _BINARY = b"#!/bin/sh\nexit 0\n"

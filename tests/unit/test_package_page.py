@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 import shutil
+import tomllib
 
 import pytest
-import tomli
 from scripts.package_page import prepare_package, render_page
 from tests.unit.code_blocks import FENCE, ROOT
 
@@ -29,7 +29,7 @@ def test_page_links_to_files_of_the_repository(tmp_path, folder):
         assert (ROOT / target.partition("/v1/")[2]).exists()
     assert FENCE.findall(page) == FENCE.findall((ROOT / folder / "README.md").read_text())
     assert "package index" not in page
-    project = tomli.loads((tmp_path / folder / "pyproject.toml").read_text())["project"]
+    project = tomllib.loads((tmp_path / folder / "pyproject.toml").read_text())["project"]
     assert project["urls"]["Source"] == URL
     assert (ROOT / folder / project["license-files"][0]).read_text() == (ROOT / "LICENSE").read_text()
 

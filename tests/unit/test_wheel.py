@@ -7,12 +7,12 @@ import importlib.util
 import re
 import subprocess
 import sys
+import tomllib
 import zipfile
 from email.parser import Parser
 from pathlib import Path
 
 import pytest
-import tomli
 
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGE = ROOT / "provider" / "airflow_handoff"
@@ -39,7 +39,7 @@ def wheel(tmp_path_factory) -> zipfile.ZipFile:
 
 def brought_in() -> tuple[str, ...]:
     """Return the places in the wheel whose files come from elsewhere in the tree."""
-    settings = tomli.loads((ROOT / "pyproject.toml").read_text())
+    settings = tomllib.loads((ROOT / "pyproject.toml").read_text())
     return tuple(settings["tool"]["hatch"]["build"]["targets"]["wheel"].get("force-include", {}).values())
 
 

@@ -4,7 +4,7 @@ runs:
   using: composite
   steps:
     # The versions are pinned, so that a new compiler or linter cannot fail an unrelated change.
-    - uses: actions/setup-go@v6
+    - uses: actions/setup-go@v7
       with:
         go-version: "1.27"
         cache: false
@@ -12,10 +12,10 @@ runs:
       with:
         toolchain: "1.100.1"
         components: clippy, rustfmt
-    - uses: actions/setup-node@v5
+    - uses: actions/setup-node@v7
       with:
         node-version: 26
-    - uses: actions/setup-java@v5
+    - uses: actions/setup-java@v6
       with:
         distribution: temurin
         java-version: 25

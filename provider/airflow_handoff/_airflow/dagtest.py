@@ -397,7 +397,7 @@ def _run_trigger(ti: Any, session: Any) -> None:
             events = trigger.run()
             try:
                 yield await asyncio.wait_for(anext(events), TRIGGER_TIMEOUT_SECONDS)
-            except asyncio.TimeoutError:
+            except TimeoutError:
                 raise RunStuck(
                     f"The trigger {classpath} of {task_id!r} did not fire "
                     f"within {TRIGGER_TIMEOUT_SECONDS:.0f} seconds."

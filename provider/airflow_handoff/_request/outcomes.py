@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -103,7 +103,7 @@ class DecidedRequest(msgspec.Struct, frozen=True):
 def build_automatic_answer(state: RequestState, option: str) -> Answer:
     """Build an automatic answer, which has no respondent."""
     values = {name: field.value for name, field in state.question.form.items()}
-    return Answer(chosen_options=(option,), params_input=values, responded_at=datetime.now(timezone.utc))
+    return Answer(chosen_options=(option,), params_input=values, responded_at=datetime.now(UTC))
 
 
 def list_final_votes(state: RequestState, answer: Answer | None) -> Sequence[Vote]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from airflow_handoff._request import arguments, assignees, conditions, identities
@@ -262,7 +262,7 @@ def resolve_policy(
     rules = rules.with_users(identities.build_account_normalizer(rules.named))
     hours = policy.business_hours
     if hours is not None:
-        hours = hours.resolved(datetime.now(timezone.utc))
+        hours = hours.resolved(datetime.now(UTC))
     settings = {
         "comment": operator_args["comment_mode"],
         "supersede": bool(policy.fields.get("supersede")),

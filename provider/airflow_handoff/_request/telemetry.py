@@ -6,7 +6,7 @@ values, comments and payloads never are.
 
 from __future__ import annotations
 
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow import traces
@@ -45,7 +45,7 @@ def record_event(
     """
     if not traces.is_recording():
         return state
-    state = state.add_event(TraceEvent(at=at or datetime.now(timezone.utc), name=name, detail=str(detail)))
+    state = state.add_event(TraceEvent(at=at or datetime.now(UTC), name=name, detail=str(detail)))
     if state.asked_in:
         return state
     return state.model_copy(update={"asked_in": traces.get_current_traceparent()})
@@ -75,7 +75,7 @@ def emit_request_span(
     if opening_event is None or not traces.is_recording():
         return
     ti: Any = context["ti"]
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     carrier, links = _find_parent_and_links(ti, state)
     span = traces.start_span(
         REQUEST_SPAN,

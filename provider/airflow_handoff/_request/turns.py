@@ -83,7 +83,7 @@ class Turns:
 
 
 def _list_members(error: BaseException) -> list[BaseException]:
-    """Flatten nested groups. They are recognized by name, because Python 3.10 has only a backport."""
-    if all(base.__name__ != "BaseExceptionGroup" for base in type(error).__mro__):
+    """Flatten nested groups."""
+    if not isinstance(error, BaseExceptionGroup):
         return [error]
-    return [member for child in getattr(error, "exceptions", ()) for member in _list_members(child)]
+    return [member for child in error.exceptions for member in _list_members(child)]

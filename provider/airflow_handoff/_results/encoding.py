@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import copy
 import dataclasses
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from typing import Any
 
@@ -103,7 +103,7 @@ def _encode_datetime(timestamp: datetime) -> datetime:
             return timestamp
         timestamp = timestamp.to_pydatetime(warn=False)
     zone = timestamp.tzinfo
-    if zone is None or zone is timezone.utc or any(hasattr(zone, name) for name in ("key", "name", "zone")):
+    if zone is None or zone is UTC or any(hasattr(zone, name) for name in ("key", "name", "zone")):
         return timestamp
     # Airflow 3.1 stores only time zones that have a name, and those of Pendulum.
     offset = timestamp.utcoffset()

@@ -7,7 +7,7 @@ import copy
 import functools
 from collections import deque
 from collections.abc import Iterator, Mapping
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from typing import Any
 
@@ -101,7 +101,7 @@ def _parse_text(type_name: str, text: str) -> object:
     value = _build_adapter(type_name).validate_python(text)
     if isinstance(value, datetime | time) and (offset := value.utcoffset()) is not None:
         # Airflow 3.1 cannot store Pydantic's time zone class, or an offset of the standard library.
-        return value.replace(tzinfo=FixedTimezone(int(offset.total_seconds())) if offset else timezone.utc)
+        return value.replace(tzinfo=FixedTimezone(int(offset.total_seconds())) if offset else UTC)
     return value
 
 

@@ -15,11 +15,11 @@ from datetime import datetime
 from decimal import Decimal
 from enum import Enum
 from types import UnionType
-from typing import Annotated, Any, Literal, Union, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, Literal, NotRequired, Required, Union, get_args, get_origin, get_type_hints
 
 from airflow.sdk import timezone
 from pydantic import BaseModel, ValidationError
-from typing_extensions import NotRequired, Required, is_typeddict
+from typing_extensions import is_typeddict
 
 from airflow_handoff._results import display, keys, modelform, models
 from airflow_handoff._results.modelform import to_form_value

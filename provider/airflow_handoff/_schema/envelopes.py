@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping
 from contextlib import suppress
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from decimal import Decimal
 from typing import Any
 
@@ -29,7 +29,7 @@ def strip_envelopes(value: Any) -> Any:
             inner = strip_envelopes(value[data_key])
             seconds = inner.get("timestamp") if isinstance(inner, Mapping) else inner
             if str(value[type_key]).lower().endswith("datetime") and isinstance(seconds, (int, float)):
-                return datetime.fromtimestamp(seconds, timezone.utc).isoformat()
+                return datetime.fromtimestamp(seconds, UTC).isoformat()
             if value[type_key] == "decimal.Decimal" and isinstance(inner, str):
                 return _parse_number_if_exact(inner)
             return inner

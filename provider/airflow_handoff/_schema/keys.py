@@ -1,7 +1,7 @@
 """The names under which Handoff stores data. They never change. Every Airflow process imports this."""
 
 from collections.abc import Iterable
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from uuid import UUID
 
 #: The key of the request state in a task's resume kwargs.
@@ -172,4 +172,4 @@ def decode_earliest_creation_time(attempt_ids: Iterable[object]) -> datetime:
     """Return when the first of these attempts was created. Their IDs are UUIDv7, which contain the time."""
     uuids = (UUID(str(attempt_id)) for attempt_id in attempt_ids)
     timestamps_ms = [uuid.int >> 80 for uuid in uuids if uuid.version == 7]
-    return datetime.fromtimestamp(min(timestamps_ms, default=0) / 1000, timezone.utc)
+    return datetime.fromtimestamp(min(timestamps_ms, default=0) / 1000, UTC)

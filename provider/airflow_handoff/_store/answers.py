@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from airflow import settings
@@ -273,7 +273,7 @@ def _store_answer(
     if has_new_kwargs:
         _store_kwargs(session, locked_task.id, answer.kwargs)
     task = session.get(TI, locked_task.id, populate_existing=has_new_kwargs)
-    answered_at = datetime.now(timezone.utc)
+    answered_at = datetime.now(UTC)
     detail.responded_by = dict(answer.respondent)
     detail.responded_at = answered_at
     detail.chosen_options = list(answer.chosen_options)
@@ -391,7 +391,7 @@ def refresh_question(ti_id: str, upsert: dict[str, Any], received_at: datetime) 
             if getattr(detail, column) != value:
                 setattr(detail, column, value)
         if detail.created_at < received_at:
-            detail.created_at = datetime.now(timezone.utc)
+            detail.created_at = datetime.now(UTC)
     return question_fields
 
 

@@ -8,7 +8,7 @@ import operator
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 
 from airflow.models.crypto import get_fernet
@@ -381,10 +381,7 @@ def _select_entries() -> AnySelect:
 
 
 def _fetch_entries(query: AnySelect) -> list[AnyLogEntry]:
-    return [
-        LogEntry(logged_at or datetime.now(timezone.utc), *columns)
-        for logged_at, *columns in fetch_rows(query)
-    ]
+    return [LogEntry(logged_at or datetime.now(UTC), *columns) for logged_at, *columns in fetch_rows(query)]
 
 
 def _select_entry_iteration() -> Any:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from airflow.models.dagrun import DagRun
@@ -275,8 +275,7 @@ def count_pending_by_dag() -> dict[str, tuple[int, datetime]]:
     rows = fetch_rows(query.group_by(TI.dag_id))
     # SQLite's min() drops the time zone.
     return {
-        dag_id: (count, asked_at.replace(tzinfo=asked_at.tzinfo or timezone.utc))
-        for dag_id, count, asked_at in rows
+        dag_id: (count, asked_at.replace(tzinfo=asked_at.tzinfo or UTC)) for dag_id, count, asked_at in rows
     }
 
 

@@ -10,7 +10,7 @@ import logging
 import time
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Annotated
 
 import msgspec
@@ -118,5 +118,5 @@ def _parse_reservations(text: str | None) -> Reservations:
     except (ValueError, msgspec.ValidationError):
         log.warning("The Variable %s is damaged, and will be replaced.", keys.Variable.RESERVATIONS)
         return {}
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     return {user: reservation for user, reservation in record.users.items() if reservation.until > now}

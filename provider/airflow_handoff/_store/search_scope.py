@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
 from airflow.models.dagrun import DagRun
@@ -33,7 +33,7 @@ _MAX_SCANS = 3
 
 def narrow_search(filters: RequestFilters) -> RequestFilters:
     """Return filters with the same results, restricted to some runs if that makes the search quicker."""
-    until = filters.until or datetime.now(timezone.utc)
+    until = filters.until or datetime.now(UTC)
     if get_dialect() != "postgresql" or (filters.since and until - filters.since < _MIN_PERIOD):
         return filters
     fragments = sorted(filter(None, map(_find_plain_fragment, filters.words)), key=len, reverse=True)

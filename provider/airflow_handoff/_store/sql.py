@@ -17,10 +17,9 @@ if TYPE_CHECKING:
     from sqlalchemy.engine import Row
     from sqlalchemy.orm import Session
     from sqlalchemy.sql import Select
-    from typing_extensions import Unpack
 
-    AnySelect = Select[Unpack[tuple[Any, ...]]]
-    AnyRow = Row[Unpack[tuple[Any, ...]]]
+    AnySelect = Select[*tuple[Any, ...]]
+    AnyRow = Row[*tuple[Any, ...]]
 
 T = TypeVar("T")
 

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import json
 import re
-import sys
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -180,10 +179,8 @@ def load_toml(text: str) -> dict[str, Any]:
     """
     if len(text) > MAX_TOML_CHARS:
         raise ValueError(f"it has more than {MAX_TOML_CHARS:,} characters")
-    if sys.version_info >= (3, 11):
-        import tomllib
-    else:
-        import tomli as tomllib
+    import tomllib
+
     try:
         return dict(tomllib.loads(text))
     except RecursionError:

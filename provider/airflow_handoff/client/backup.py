@@ -7,7 +7,7 @@ import sys
 import tempfile
 import zipfile
 from collections.abc import Iterator, Mapping
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import IO, Any
 
@@ -87,7 +87,7 @@ class _BackupWriter:
 
         :param folder: For temporary files.
         """
-        started_at = datetime.now(timezone.utc).replace(microsecond=0)
+        started_at = datetime.now(UTC).replace(microsecond=0)
         file_collector = FileCollector(self._client, folder)
         with self._archive.open("audit-log.jsonl", "w", force_zip64=True) as member:
             for entry in self._fetch_log_entries():

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import click
 import msgspec
@@ -35,7 +35,7 @@ class Timestamp(click.ParamType):  # type: ignore[type-arg] # not generic in old
             self.fail(f"expected a date or a time, {example}, got {value!r}", param, ctx)
 
     def _parse_to_utc(self, text: str) -> datetime:
-        return self._parse_iso(text).astimezone(timezone.utc)
+        return self._parse_iso(text).astimezone(UTC)
 
     def _parse_iso(self, text: str) -> datetime:
         if _NUMBER.fullmatch(text):
@@ -57,7 +57,7 @@ class RangeBound(Timestamp):
         if _UNIX_TIME.fullmatch(text):
             return _parse_datetime(text)
         timestamp = self._parse_iso(text)
-        candidates = {timestamp.astimezone(timezone.utc), _default_to_utc(timestamp).astimezone(timezone.utc)}
+        candidates = {timestamp.astimezone(UTC), _default_to_utc(timestamp).astimezone(UTC)}
         widest = max(candidates) if self.end_of_day else min(candidates)
         if len(candidates) > 1:
             click.echo(
@@ -87,7 +87,7 @@ def parse_timestamp(text: str | None) -> datetime | None:
 
 def _default_to_utc(timestamp: datetime) -> datetime:
     if timestamp.tzinfo is None:
-        return timestamp.replace(tzinfo=timezone.utc)
+        return timestamp.replace(tzinfo=UTC)
     return timestamp
 
 

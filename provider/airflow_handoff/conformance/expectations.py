@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from airflow_handoff.conformance.case import Expected
@@ -85,7 +85,7 @@ def _check_terminal_message(expected: Expected, record: RunRecord) -> Iterator[s
 def _check_end_times(expected: Expected, message: dict[str, Any], launched_at: datetime) -> Iterator[str]:
     for field, seconds in expected.end_times.items():
         earliest = launched_at + timedelta(seconds=seconds) - _CLOCK_TOLERANCE
-        latest = datetime.now(timezone.utc) + timedelta(seconds=seconds) + _CLOCK_TOLERANCE
+        latest = datetime.now(UTC) + timedelta(seconds=seconds) + _CLOCK_TOLERANCE
         value = message.get(field)
         if not isinstance(value, datetime) or not earliest <= value <= latest:
             yield f"wrong terminal message: {field}: expected a time from {earliest} to {latest}, got {value}"

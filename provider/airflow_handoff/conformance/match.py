@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Mapping, Sequence
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from itertools import takewhile
 from typing import Any
 
@@ -147,7 +147,7 @@ def _parse_seconds(value: object) -> float | None:
 def _is_recent(value: object) -> bool:
     if not isinstance(value, datetime) or value.tzinfo is None:
         return False
-    return abs(datetime.now(timezone.utc) - value) < TIMESTAMP_TOLERANCE
+    return abs(datetime.now(UTC) - value) < TIMESTAMP_TOLERANCE
 
 
 _MATCHERS: Mapping[str, Callable[[Any, Any], bool]] = {

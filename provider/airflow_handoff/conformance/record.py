@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from airflow_handoff.conformance.match import abbreviate_value
@@ -74,7 +74,7 @@ class RunRecord:
     requests: list[Any] = field(default_factory=list)
     dropped_line_reason: str | None = None
     size_bytes: int = 0
-    created_at: datetime = field(default_factory=lambda: datetime.now(timezone.utc))
+    created_at: datetime = field(default_factory=lambda: datetime.now(UTC))
 
     @property
     def is_full(self) -> bool:

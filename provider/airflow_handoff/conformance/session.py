@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 
 from airflow_handoff import __version__
@@ -176,5 +176,5 @@ def write_evidence(report: Report, manifest: Path) -> Path:
         raise ConformanceError("Cannot write evidence: only some cases ran; omit --only")
     if report.exit_code == 3:
         raise ConformanceError("Cannot write evidence: the suite had an internal error")
-    today = datetime.now(timezone.utc).date().isoformat()
+    today = datetime.now(UTC).date().isoformat()
     return write_evidence_beside(manifest, report.build_evidence(SUPERVISOR_NAME, today))

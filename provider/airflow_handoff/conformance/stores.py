@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 import re
 from collections.abc import Callable, Mapping
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 import msgspec
@@ -272,7 +272,7 @@ def _build_xcom_key(body: Mapping[str, Any]) -> tuple[str, int, str]:
 
 def _parse_timestamp(value: object) -> datetime:
     timestamp = msgspec.convert(value, datetime, strict=False)
-    return timestamp.replace(tzinfo=timestamp.tzinfo or timezone.utc)
+    return timestamp.replace(tzinfo=timestamp.tzinfo or UTC)
 
 
 def _build_not_found_error(error: str, **detail: Any) -> Body:

@@ -7,7 +7,7 @@ If Airflow 3.3 and 3.4 differ, the stricter behavior applies.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import msgspec
@@ -81,7 +81,7 @@ def _parse_timestamp(value: object) -> datetime | None:
         reason = f"`timestamp` must be a string such as 2026-11-30T10:00:00Z, got {value!r}"
         raise DroppedLine(reason, fatal=True) from None
     if timestamp.tzinfo is None:
-        return timestamp.replace(tzinfo=timezone.utc)
+        return timestamp.replace(tzinfo=UTC)
     return timestamp
 
 

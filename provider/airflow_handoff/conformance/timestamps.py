@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 #: The timestamp of a run, and of an asset's first event.
-FIXED_TIMESTAMP = datetime(2026, 11, 30, 10, 0, tzinfo=timezone.utc)
+FIXED_TIMESTAMP = datetime(2026, 11, 30, 10, 0, tzinfo=UTC)
 
 
 def get_event_time(index: int) -> datetime:

@@ -6,7 +6,7 @@ import logging
 import os
 import time
 from collections.abc import Callable
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from airflow_handoff._airflow.supervisor.task import TaskSupervisor
 from airflow_handoff._airflow.supervisor.workload import Workload
@@ -67,7 +67,7 @@ def _call_method(
     except Exception as error:
         if deadline.has_passed:
             return None, f"The task exceeded its execution_timeout of {deadline.timeout_seconds:g} s."
-        failed_at = datetime.now(tz=timezone.utc).isoformat()
+        failed_at = datetime.now(tz=UTC).isoformat()
         return None, f"{name} failed at {failed_at}: {type(error).__name__}: {error}"
     if note:
         supervisor.log_message(logging.WARNING, note, {})

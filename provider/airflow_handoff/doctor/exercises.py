@@ -5,7 +5,7 @@ from __future__ import annotations
 import importlib
 import uuid
 from collections.abc import Callable, Iterator
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from types import SimpleNamespace
 from typing import Any, get_args
 
@@ -89,7 +89,7 @@ def _build_notification() -> None:
 
 def _build_filters() -> inbox.RequestFilters:
     """Use every condition. ASCII and other search terms need different SQL."""
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     return inbox.RequestFilters(
         dag_ids=[_UNUSED_DAG_ID],
         dag="a",

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection
-from datetime import date, datetime, time, timedelta
-from datetime import timezone as fixed_timezone
+from datetime import UTC, date, datetime, time, timedelta
 from typing import TYPE_CHECKING, Literal, get_args
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
@@ -81,7 +80,7 @@ class BusinessHours(BaseModel):
     def has_foreign_offset(self) -> bool:
         """Whether *start* or *end* has a UTC offset that the time zone never has."""
         zone = ZoneInfo(self.timezone)
-        year = datetime.now(fixed_timezone.utc).year
+        year = datetime.now(UTC).year
         offsets = {None, *(datetime(year, month, 1, tzinfo=zone).utcoffset() for month in (1, 7))}
         return not {self.start.utcoffset(), self.end.utcoffset()} <= offsets
 
@@ -113,7 +112,7 @@ class BusinessHours(BaseModel):
         while True:
             if _WEEKDAYS[day.weekday()] in self.weekdays and day not in days_off:
                 # Convert to UTC, because arithmetic within one zone ignores daylight saving time.
-                opens = max(at, datetime.combine(day, self.start, zone)).astimezone(fixed_timezone.utc)
+                opens = max(at, datetime.combine(day, self.start, zone)).astimezone(UTC)
                 closing_day = day + _DAY if is_overnight else day
                 closes = datetime.combine(closing_day, self.end, zone)
                 if duration <= closes - opens:

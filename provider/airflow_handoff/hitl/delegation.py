@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import logging
 from collections.abc import Iterable, Sequence
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from pydantic import AwareDatetime, BaseModel, ConfigDict, Field, ValidationError
@@ -22,7 +22,7 @@ VARIABLE = keys.Variable.DELEGATIONS
 #: before it started.
 REASSIGNED = keys.Event.REASSIGNED
 #: The expiry of a reassignment, which is permanent.
-NO_EXPIRY = datetime(9999, 1, 1, tzinfo=timezone.utc)
+NO_EXPIRY = datetime(9999, 1, 1, tzinfo=UTC)
 #: Maximum number of stored delegations.
 MAX_DELEGATIONS = 1_000
 #: Maximum per delegator, so that one user cannot use up the overall limit.

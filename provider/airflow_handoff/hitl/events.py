@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 import msgspec
@@ -106,7 +106,7 @@ def extract_answer(event: Mapping[str, Any]) -> Answer:
     text = str(event.get("responded_at") or "")
     responded_at = msgspec.convert(text, datetime) if text else None
     if responded_at is not None and responded_at.tzinfo is None:
-        responded_at = responded_at.replace(tzinfo=timezone.utc)
+        responded_at = responded_at.replace(tzinfo=UTC)
     return Answer(
         chosen_options=tuple(event.get("chosen_options") or ()),
         # The marker is still present if the answer went to an API server without Handoff's middleware.

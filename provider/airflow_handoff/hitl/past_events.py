@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, replace
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, Literal
 
 from airflow_handoff.hitl.digest import V2_PREFIX
@@ -203,7 +203,7 @@ class PastEvent:
         needs_no_values = self.kind == "answer" and is_rejection and bool(answer.channel)
         if not (self.is_countable or needs_no_values) or not self.matches_question(state):
             return None
-        responded_at = answer.responded_at or datetime.now(timezone.utc)
+        responded_at = answer.responded_at or datetime.now(UTC)
         decision = evaluate_event(self.restore_state(state), answer, responded_at)
         return decision if isinstance(decision, (Accepted, Counted)) else None
 

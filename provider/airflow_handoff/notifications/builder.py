@@ -6,7 +6,7 @@ import functools
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, cast
 from urllib.parse import urlencode
 
@@ -227,7 +227,7 @@ def get_request_state(context: Context) -> RequestState:
         question=question,
         defaults=getattr(task, "defaults", None) or None,
         try_number=context["ti"].try_number,
-        deadline=datetime.now(timezone.utc) + timeout if timeout else None,
+        deadline=datetime.now(UTC) + timeout if timeout else None,
     )
 
 
@@ -246,7 +246,7 @@ def find_recipients(context: Context, now: datetime | None = None) -> dict[Respo
     """
     state = get_request_state(context)
     event = get_event(context)["event"]
-    now = now or datetime.now(timezone.utc)
+    now = now or datetime.now(UTC)
     if event in CLOSING_EVENTS:
         return _find_outcome_recipients(context, state, map_voters_to_delegators(state, now))
     return dict.fromkeys(select_recipients(state, event, get_report(context), now), "")
@@ -298,7 +298,7 @@ def build_notifications(
     :raises airflow_handoff.hitl.delivery.token.NoKey: If a link must be signed and no key is configured.
     """
     state = get_request_state(context)
-    now = now or datetime.now(timezone.utc)
+    now = now or datetime.now(UTC)
     destinations = addresses or {}
     email_by_recipient = _select_recipients(context, people, now)
     builder = _NotificationBuilder(context, state, base_url, now)

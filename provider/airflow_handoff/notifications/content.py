@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from datetime import datetime, time, timezone
+from datetime import UTC, datetime, time
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._text import capitalize_first
@@ -243,7 +243,7 @@ def _describe_escalation(state: RequestState, user: Respondent | None) -> tuple[
     if not eligible or (user and user.is_one_of(list_users_at_level(state.policy, level=0))):
         return None
     if user and user.is_one_of(eligible):
-        if limit := explain_unneeded_approval(state, user, datetime.now(timezone.utc)):
+        if limit := explain_unneeded_approval(state, user, datetime.now(UTC)):
             return "Escalated", f"This request was escalated to you. {limit}"
         return "Your turn", "This request was escalated to you."
     names = join_with_and([assignee.name for assignee in eligible])

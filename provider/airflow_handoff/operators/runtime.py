@@ -19,7 +19,7 @@ import importlib  # noqa: E402
 import inspect  # noqa: E402
 import os  # noqa: E402
 from collections.abc import Callable, Collection, Mapping, Sequence  # noqa: E402
-from datetime import datetime, timedelta, timezone  # noqa: E402
+from datetime import UTC, datetime, timedelta  # noqa: E402
 from types import CodeType  # noqa: E402
 from typing import TYPE_CHECKING, Any, ClassVar  # noqa: E402
 
@@ -234,7 +234,7 @@ class ExternalRuntimeOperator(ReschedulableOperator):
                 f"The task will be retried: {body.get('retry_reason') or 'the program gave no reason'}"
             )
         if message_type == "RescheduleTask":
-            earliest_date = datetime.now(timezone.utc) + get_resume_delay(rescheduled=True)
+            earliest_date = datetime.now(UTC) + get_resume_delay(rescheduled=True)
             raise AirflowRescheduleException(max(_parse_datetime(body["reschedule_date"]), earliest_date))  # type: ignore[no-untyped-call]
         if message_type in ("DeferTask", "AwaitInputTask"):
             self._suspend(message_type, report, body, capture.bridge)
@@ -258,7 +258,7 @@ class ExternalRuntimeOperator(ReschedulableOperator):
             request = bridge.last_hitl_request
             deadline = None
             if report.timeout is not None:
-                deadline = datetime.now(timezone.utc) + report.timeout
+                deadline = datetime.now(UTC) + report.timeout
             return HITLTrigger(
                 ti_id=request["ti_id"],
                 options=request.get("options") or (),

@@ -7,7 +7,7 @@ import json
 import logging
 from collections.abc import Awaitable, Callable, Container
 from dataclasses import dataclass, field
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from starlette.concurrency import run_in_threadpool
@@ -74,7 +74,7 @@ async def transform_response(
     :param transform: Runs in a thread, so it may block.
     :param statuses: The statuses to transform. Other responses pass through.
     """
-    received_at = datetime.now(timezone.utc)
+    received_at = datetime.now(UTC)
     request_body = bytearray()
 
     async def receive_and_record() -> Message:

@@ -6,7 +6,7 @@ import contextlib
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
@@ -68,7 +68,7 @@ class VirtualClock:
     @staticmethod
     def now() -> datetime:
         """Return the current time in UTC."""
-        return datetime.now(timezone.utc)
+        return datetime.now(UTC)
 
     def move_to(self, when: datetime) -> None:
         """Jump to just after *when*, unless it has passed."""
@@ -534,7 +534,7 @@ def _convert_form_values(answer: ScriptedAnswer) -> dict[str, Any]:
 
 def _find_next_voter(state: RequestState) -> str | None:
     """Return an eligible user who has not voted yet."""
-    for user, delegator in map_voters_to_delegators(state, datetime.now(timezone.utc)).items():
+    for user, delegator in map_voters_to_delegators(state, datetime.now(UTC)).items():
         if state.find_vote(delegator or user) is None:
             return user.id
     return None
@@ -574,7 +574,7 @@ def response_of(
     if isinstance(normalized_answer, Refused):
         return response, normalized_answer.reasons
     response = replace(response, params_input=normalized_answer.params_input)
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     eligible_users = list_assignees_and_delegates(state, now)
     verdict = evaluate_event(
         state, normalized_answer, now, admitted=not eligible_users or user.is_one_of(eligible_users)

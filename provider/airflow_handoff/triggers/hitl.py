@@ -10,7 +10,7 @@ import json
 import logging
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 from uuid import UUID
 
@@ -44,7 +44,7 @@ def configured_pace() -> Pace:
 
 
 def _utcnow() -> datetime:
-    return datetime.now(timezone.utc)
+    return datetime.now(UTC)
 
 
 @dataclass
@@ -161,7 +161,7 @@ class HITLTrigger(BaseTrigger):
         self.defaults = None if defaults is None else list(defaults)
         self.multiple = multiple
         if timeout_datetime is not None and timeout_datetime.tzinfo is None:
-            timeout_datetime = timeout_datetime.replace(tzinfo=timezone.utc)
+            timeout_datetime = timeout_datetime.replace(tzinfo=UTC)
         self.timeout_datetime = timeout_datetime
         self.poke_interval = poke_interval
         self.resumed_by_server = resumed_by_server

@@ -221,7 +221,7 @@ class Poller:
     async def _wait_for_change(self, seconds: float) -> None:
         try:
             await asyncio.wait_for(self._changed.wait(), seconds)
-        except asyncio.TimeoutError:  # Differs from the builtin on Python 3.10.
+        except TimeoutError:
             return
 
     async def _poll_up_to_two(self, waiters: list[_Waiter[Any]]) -> None:

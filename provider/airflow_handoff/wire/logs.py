@@ -8,7 +8,7 @@ and long lines are truncated with a marker that gives the number of missing byte
 from __future__ import annotations
 
 import re
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any, Literal
 
 import msgspec
@@ -175,7 +175,7 @@ def _parse_timestamp(value: object) -> datetime | None:
     except msgspec.ValidationError:
         return None
     if timestamp.tzinfo is None:
-        return timestamp.replace(tzinfo=timezone.utc)
+        return timestamp.replace(tzinfo=UTC)
     return timestamp
 
 

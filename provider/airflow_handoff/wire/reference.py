@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Iterator, Mapping
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 from uuid import UUID
 
@@ -20,7 +20,7 @@ from airflow_handoff.wire.values import Message, Request
 
 #: The messages that only a supervisor sends.
 REPLIES: Mapping[str, type[Message]] = {name: cls for name, cls in RESPONSES.items() if name not in REQUESTS}
-_EXAMPLE_TIMESTAMP = datetime(2026, 11, 30, 10, 0, tzinfo=timezone.utc)
+_EXAMPLE_TIMESTAMP = datetime(2026, 11, 30, 10, 0, tzinfo=UTC)
 _EXAMPLES_BY_FIELD: Mapping[str, Any] = {
     "key": "region", "dag_id": "sales", "run_id": "manual__1", "task_id": "load", "conn_id": "db",
     "conn_type": "postgres", "subject": "Publish?", "options": ["yes", "no"], "chosen_options": ["yes"],

@@ -9,7 +9,7 @@ import json
 import math
 import re
 from collections.abc import Iterable, Mapping
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from typing import Any
 
@@ -82,7 +82,7 @@ def to_naive_utc(timestamp: datetime) -> datetime:
     """Remove the time zone, which a cell cannot have."""
     if timestamp.tzinfo is None:
         return timestamp
-    return timestamp.astimezone(timezone.utc).replace(tzinfo=None)
+    return timestamp.astimezone(UTC).replace(tzinfo=None)
 
 
 def render_csv(columns: Mapping[str, Any], rows: Iterable[Mapping[str, Any]]) -> bytes:

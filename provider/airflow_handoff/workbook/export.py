@@ -6,7 +6,7 @@ import contextlib
 import json
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import IO, Any
 
 from airflow_handoff.hitl.export import CHANGE_COLUMNS, COLUMNS, RELEASE_COLUMNS, ROW_COLUMNS, Column
@@ -64,7 +64,7 @@ class AuditWorkbook:
 
     def add_about_sheet(self, about: Mapping[str, Any], warnings: Sequence[str]) -> None:
         """Add a last sheet with the filters and control totals, which show whether anything is missing."""
-        about = {**about, "now": datetime.now(timezone.utc).replace(microsecond=0)}
+        about = {**about, "now": datetime.now(UTC).replace(microsecond=0)}
         lines: list[tuple[str, Cell]] = []
         for name, label in _ABOUT_LABELS.items():
             value = about.get(name)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 
 from tests.model.channels import readers
@@ -21,9 +21,9 @@ class History:
         self._email_count = len(airflow.emails)
         self.steps = []
         self._is_worker_doomed = False
-        started_at = datetime.now(timezone.utc)
+        started_at = datetime.now(UTC)
         self.run = PaymentRun(airflow, plan)
-        self.story = Story(plan, (started_at, datetime.now(timezone.utc)))
+        self.story = Story(plan, (started_at, datetime.now(UTC)))
         self._is_slack_current = True
         self.compare("open")
 
@@ -99,20 +99,20 @@ class History:
 
     def clear(self):
         """Clear the request with Downstream."""
-        started_at = datetime.now(timezone.utc)
+        started_at = datetime.now(UTC)
         assert self.run.clear("review", include_downstream=True).is_success
-        self.story = self.story.clear((started_at, datetime.now(timezone.utc)))
+        self.story = self.story.clear((started_at, datetime.now(UTC)))
 
     def recreate(self):
         """Delete the run, and trigger another with the same ID."""
-        started_at = datetime.now(timezone.utc)
+        started_at = datetime.now(UTC)
         path = self.run.path
         assert self.run.call("admin", "PATCH", path, state="failed").is_success
         assert self.run.call("rita", "DELETE", path).is_success
         assert self.run.call(
             "rita", "POST", path.removesuffix("/R"), dag_run_id="R", logical_date=None
         ).is_success
-        self.story = self.story.start_over((started_at, datetime.now(timezone.utc)))
+        self.story = self.story.start_over((started_at, datetime.now(UTC)))
 
     def pause(self, approver, objector):
         """Turn away a rejection that follows an approval, and check that its user is asked again."""
@@ -130,7 +130,7 @@ class History:
 
     def delegate(self):
         """Create a delegation for one assignee."""
-        until = (datetime.now(timezone.utc) + 30 * TIMEOUT).isoformat()
+        until = (datetime.now(UTC) + 30 * TIMEOUT).isoformat()
         assert self.run.call(
             DELEGATOR, "POST", "/handoff/v1/delegations", to=DELEGATE, until=until
         ).is_success

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import DAG, Asset, BaseNotifier, Param, TaskGroup, task, task_group
@@ -19,9 +19,9 @@ from airflow_handoff.operators import hitl
 from airflow_handoff.operators.callback import ExternalCallbackOperator
 from airflow_handoff.operators.summary import ApprovalSummaryOperator
 
-START = datetime(2020, 1, 1, tzinfo=timezone.utc)
+START = datetime(2020, 1, 1, tzinfo=UTC)
 #: A task that starts then is left out of every run.
-_DISTANT_FUTURE = datetime(2200, 1, 1, tzinfo=timezone.utc)
+_DISTANT_FUTURE = datetime(2200, 1, 1, tzinfo=UTC)
 _SUBJECT = re.compile(r"Pay (?P<item>\S+) in round (?P<round>\d)\?")
 
 

@@ -8,7 +8,7 @@ import random
 import textwrap
 from collections import Counter, defaultdict
 from dataclasses import replace
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
 
 from airflow.models import DagRun, TaskInstance, Variable
@@ -33,7 +33,7 @@ _CLEARED = (None, "up_for_retry", "restarting")
 
 def now():
     """Return the deployment's time."""
-    return datetime.now(timezone.utc)
+    return datetime.now(UTC)
 
 
 def _parse_stored_value(value):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 import random
 from collections import Counter
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from dev.deployment import MAX_WORKERS, SUSPENDED
 from tests.model.generated.rules import require
@@ -199,7 +199,7 @@ class History:
 
     def is_overdue(self):
         """Return whether a request that opens now cannot be answered."""
-        return self.plan.features["due_date"] and self.world.due_date <= datetime.now(timezone.utc)
+        return self.plan.features["due_date"] and self.world.due_date <= datetime.now(UTC)
 
     def look_at_request(self, is_new_attempt):
         """Record what a pending request shows."""

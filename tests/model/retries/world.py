@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from functools import partial
 
 from airflow.sdk import DAG, Param, task
@@ -46,7 +46,7 @@ class World:
     options: tuple[str, ...] = ("pay", "hold", "archive")
     default: str = "pay"
     continues: bool = True
-    due_date: datetime = field(default_factory=lambda: datetime.now(timezone.utc) + TIMEOUT)
+    due_date: datetime = field(default_factory=lambda: datetime.now(UTC) + TIMEOUT)
     raising: set[str] = field(default_factory=set)
     asking: int | None = None
     respondents: dict = field(default_factory=dict)

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import os
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from airflow.sdk import DAG
 
 from airflow_handoff.operators.hitl import ApprovalOperator
 
-START = datetime(2026, 1, 1, tzinfo=timezone.utc)
+START = datetime(2026, 1, 1, tzinfo=UTC)
 SUBJECTS = [f"Number {number}" for number in range(int(os.environ.get("HANDOFF_TEST_BENCH", "3")))]
 
 with DAG("policy_bench_plain", schedule=None, start_date=START):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from airflow.sdk import DAG, task
 
@@ -12,7 +12,7 @@ from airflow_handoff.operators.hitl import ApprovalOperator
 
 SCHEMA = {"type": "object", "required": ["id"], "properties": {"id": {"type": "integer"}}}
 
-with DAG("callbacks_flows", schedule=None, start_date=datetime(2026, 1, 1, tzinfo=timezone.utc)):
+with DAG("callbacks_flows", schedule=None, start_date=datetime(2026, 1, 1, tzinfo=UTC)):
     paid = ExternalCallbackOperator(
         task_id="paid",
         callback_key="payment",

@@ -1,7 +1,7 @@
 """Requests that combine several features, each followed by a payment."""
 
 import os
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from airflow.sdk import DAG, task, task_group
@@ -17,7 +17,7 @@ from airflow_handoff.operators.hitl import (
     HITLOperator,
 )
 
-YEARLY = {"schedule": "0 0 1 1 *", "start_date": datetime(2020, 1, 1, tzinfo=timezone.utc)}
+YEARLY = {"schedule": "0 0 1 1 *", "start_date": datetime(2020, 1, 1, tzinfo=UTC)}
 #: The approvals of each Dag, in sequence. The test builds native Dags from the same arguments.
 APPROVALS = {
     "distinct_from": {"review": {}, "ask": {"distinct_from": ["review"]}},

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from airflow.sdk import DAG, Param, task
 
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLOperator
 
-START = datetime(2026, 1, 1, tzinfo=timezone.utc)
+START = datetime(2026, 1, 1, tzinfo=UTC)
 
 with DAG("client_form", schedule=None, start_date=START):
     HITLOperator(

@@ -1,6 +1,6 @@
 """Typed forms: an invoice that is corrected in the browser, and a form of the standard provider."""
 
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 
 from airflow.providers.standard.operators.hitl import HITLEntryOperator
@@ -43,7 +43,7 @@ def forms_invoice():
         return Invoice(
             cost_center="North",
             # In Berlin, this is the second 02:30 of the day.
-            pay_at=datetime(2027, 10, 31, 1, 30, 15, 250_000, tzinfo=timezone.utc),
+            pay_at=datetime(2027, 10, 31, 1, 30, 15, 250_000, tzinfo=UTC),
             lines=[
                 Line(description="Standing desk", quantity=2, unit_price=Decimal("1250.50")),
                 Line(description="Desk lamp", quantity=4, unit_price=Decimal("39.90")),

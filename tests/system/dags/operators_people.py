@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from airflow.sdk import DAG, BaseNotifier, Param, TaskGroup, task, task_group
 
@@ -14,7 +14,7 @@ from airflow_handoff.operators.hitl import (
     HITLOperator,
 )
 
-START = datetime(2026, 1, 1, tzinfo=timezone.utc)
+START = datetime(2026, 1, 1, tzinfo=UTC)
 # Several times as long as a busy scheduler needs to notice that a process has exited.
 SHORT = timedelta(seconds=20)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from airflow.sdk import DAG, BaseNotifier, Param, TaskGroup, task_group
 
@@ -41,7 +41,7 @@ def ask(subject: str) -> HITLOperator:
     )
 
 
-with DAG("links_pages", schedule=None, start_date=datetime(2026, 1, 1, tzinfo=timezone.utc)):
+with DAG("links_pages", schedule=None, start_date=datetime(2026, 1, 1, tzinfo=UTC)):
     with TaskGroup("group"):
         ask("Unmapped?")
 

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import os
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from airflow.sdk import DAG, Param, task
 
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLEntryOperator, HITLOperator
 
 MANY = int(os.environ.get("HANDOFF_TEST_MANY", "30"))
-START = datetime(2026, 1, 1, tzinfo=timezone.utc)
+START = datetime(2026, 1, 1, tzinfo=UTC)
 
 
 @task

@@ -5,7 +5,7 @@ All user-provided text contains the word MARKER.
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from airflow.sdk import DAG, Param
 
@@ -21,7 +21,7 @@ def note(context):
     print("NOTIFIED", context.get("handoff", {}).get("event", "asked"))  # noqa: T201
 
 
-with DAG("telemetry_events", schedule=None, start_date=datetime(2026, 1, 1, tzinfo=timezone.utc)):
+with DAG("telemetry_events", schedule=None, start_date=datetime(2026, 1, 1, tzinfo=UTC)):
     gate = ApprovalOperator(
         task_id="gate",
         subject="MARKER subject",

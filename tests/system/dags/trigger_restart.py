@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from airflow.sdk import DAG
 
 from airflow_handoff.operators.hitl import HITLOperator
 
-with DAG("trigger_restart", schedule=None, start_date=datetime(2026, 1, 1, tzinfo=timezone.utc)):
+with DAG("trigger_restart", schedule=None, start_date=datetime(2026, 1, 1, tzinfo=UTC)):
     HITLOperator(task_id="answered", subject="Answered meanwhile?", options=["yes", "no"])
     HITLOperator(
         task_id="both",

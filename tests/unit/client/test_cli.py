@@ -8,7 +8,7 @@ import json
 import re
 import sys
 import time
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import httpx
@@ -377,7 +377,7 @@ def test_pending_prints_the_first_page_before_it_loads_the_rest(server: Scripted
 
 def test_time_formats(server: ScriptedServer, monkeypatch: pytest.MonkeyPatch) -> None:
     """Lists use relative times, ``show`` local time, and JSON UTC."""
-    asked = datetime.now(timezone.utc) - timedelta(minutes=3, seconds=5)
+    asked = datetime.now(UTC) - timedelta(minutes=3, seconds=5)
     text = asked.isoformat().replace("+00:00", "Z")
     server.details = [detail(created_at=text)]
     server.script("GET", ANSWER, httpx.Response(200, json=detail(created_at=text)))
@@ -396,8 +396,7 @@ def test_time_formats(server: ScriptedServer, monkeypatch: pytest.MonkeyPatch) -
 def test_vote_does_not_reset_request_age(server: ScriptedServer) -> None:
     """The age is based on the first round, although the row is rewritten."""
     first, again = (
-        (datetime.now(timezone.utc) - timedelta(minutes=m)).isoformat().replace("+00:00", "Z")
-        for m in (90, 1)
+        (datetime.now(UTC) - timedelta(minutes=m)).isoformat().replace("+00:00", "Z") for m in (90, 1)
     )
     voted = {**detail(created_at=again), "handoff": {"asked_at": first, "digest": "d"}}
     server.details = [voted]

@@ -10,7 +10,7 @@ import socket
 import sys
 import threading
 import time
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import msgpack
 
@@ -110,7 +110,7 @@ def threshold(logger):
 
 def now():
     """Return the present moment."""
-    return datetime.now(timezone.utc).isoformat()
+    return datetime.now(UTC).isoformat()
 
 
 # -- what tasks ask for
@@ -189,7 +189,7 @@ def defer():
 
 def reschedule():
     if context["task_reschedule_count"] == 0:
-        moment = datetime.now(timezone.utc) + timedelta(seconds=60)
+        moment = datetime.now(UTC) + timedelta(seconds=60)
         raise End("RescheduleTask", reschedule_date=moment.isoformat())
     return [ti["try_number"], context["task_reschedule_count"]]
 
@@ -331,7 +331,7 @@ def to_milliseconds(timestamp):
 
 
 def to_timestamp(milliseconds):
-    return datetime.fromtimestamp(milliseconds / 1000, timezone.utc).isoformat()
+    return datetime.fromtimestamp(milliseconds / 1000, UTC).isoformat()
 
 
 def read_run_dates():

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import sys
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -63,8 +63,8 @@ def as_shown(found: dict[str, Any]) -> dict[str, Any]:
     kept = {key: value for key, value in found.items() if key not in ("loc", "ti_id")}
     for key in {"timestamp", "end_date"} & kept.keys():
         moment = datetime.fromisoformat(kept[key].replace("Z", "+00:00"))
-        moment = moment if moment.tzinfo else moment.replace(tzinfo=timezone.utc)  # as Airflow's pages do
-        kept[key] = abs((datetime.now(timezone.utc) - moment).total_seconds()) < 600
+        moment = moment if moment.tzinfo else moment.replace(tzinfo=UTC)  # as Airflow's pages do
+        kept[key] = abs((datetime.now(UTC) - moment).total_seconds()) < 600
     return kept
 
 

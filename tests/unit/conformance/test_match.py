@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -55,7 +55,7 @@ def test_mismatch_reports_path(expected, found, says):
 
 def test_timestamp_must_be_recent_and_have_a_time_zone():
     """A naive timestamp and one in the wrong time zone do not match."""
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     assert describe_mismatch({"$moment": 1}, now) is None
     assert "got" in describe_mismatch({"$moment": 1}, now.replace(tzinfo=None))
     assert "got" in describe_mismatch({"$moment": 1}, now + timedelta(minutes=345))

@@ -9,7 +9,7 @@ import textwrap
 import uuid
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -156,7 +156,7 @@ class FakeApi:
         return httpx.Response(200, json=show(key, shelf[key]))
 
     def _context(self) -> dict[str, Any]:
-        now = datetime.now(tz=timezone.utc).isoformat()
+        now = datetime.now(tz=UTC).isoformat()
         run = {
             "dag_id": "d", "run_id": "r", "logical_date": None, "data_interval_start": None,
             "data_interval_end": None, "run_after": now, "start_date": now, "end_date": None,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 
@@ -12,7 +12,7 @@ from airflow_handoff.coordinators.base import DirectCoordinator
 from airflow_handoff.wire.requests import SucceedTask, TaskState
 
 pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on")
-NOW = datetime(2026, 11, 30, tzinfo=timezone.utc)
+NOW = datetime(2026, 11, 30, tzinfo=UTC)
 SUCCESS = SucceedTask(end_date=NOW)
 RESULT_KEY = {"key": "return_value", "dag_id": "d", "run_id": "r", "task_id": "t"}
 

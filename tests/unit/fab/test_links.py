@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import httpx
@@ -44,7 +44,7 @@ def mailed(dag_id: str, person: Respondent, *, made_at: datetime | None = None, 
     ti_id = str(found.ti_id) if found else rows.add_task(
         dag_id, "run", "ask", asked=question, signed_links=True, **asked
     )  # fmt: skip
-    until = datetime.now(timezone.utc) + timedelta(hours=1)
+    until = datetime.now(UTC) + timedelta(hours=1)
     claim = LinkClaim(ti_id, question.digest, person, until, created_at=made_at)
     return f"/handoff/link?token={LinkKeys.parse(KEY).sign_claim(claim)}"
 
@@ -143,7 +143,7 @@ async def test_link_is_checked_again_after_delay(
 @pytest.mark.asyncio
 async def test_revoke_links(api: Api, dag_id: str) -> None:
     """Revoking another user's links requires permission to edit Variables."""
-    before = datetime.now(timezone.utc)
+    before = datetime.now(UTC)
     old, new = mailed(dag_id, CAROL), mailed(dag_id, CAROL, made_at=before, again=True)
 
     async def end(user: str) -> httpx.Response:
@@ -159,7 +159,7 @@ async def test_revoke_links(api: Api, dag_id: str) -> None:
     for link in (old, new):
         page = await api.call("GET", link, user=None)
         assert (page.status_code, "were revoked" in page.text) == (403, True), page.text
-    later = mailed(dag_id, CAROL, made_at=datetime.now(timezone.utc), again=True)
+    later = mailed(dag_id, CAROL, made_at=datetime.now(UTC), again=True)
     assert (await approve(api, await api.call("GET", later, user=None))).status_code == 200
     assert responded_by(dag_id) == {"id": "4", "name": "carol"}
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 from airflow.providers.standard.operators.python import BranchPythonOperator, ShortCircuitOperator
@@ -116,7 +116,7 @@ def test_a_branch_that_rejoins_before_the_approval_is_ignored():
 
 
 def build_instance(task_id, state="success", index=-1):
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     return clearing.Instance(task_id, index, None, state, now, now, now)
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from tests.unit.guards.dags import ask, graph_of, group, step
@@ -13,7 +13,7 @@ from airflow_handoff.operators.hitl import HITLEntryOperator
 
 def ran(task_id, state, started=None, ended=None, marked=None, index=-1):
     """Describe an instance by the minutes at which it started, ended and was last changed."""
-    start = datetime(2026, 1, 1, tzinfo=timezone.utc)
+    start = datetime(2026, 1, 1, tzinfo=UTC)
     times = (
         None if one is None else start + timedelta(minutes=one) for one in (started, ended, marked or ended)
     )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
@@ -44,7 +44,7 @@ def test_durations_add_up(start: int, first: timedelta, second: timedelta, calen
     """Two steps end at the same time as one, and never before the clock would."""
     add, at = (
         BusinessHours(timezone="America/New_York", **calendar).add,
-        datetime.fromtimestamp(start, timezone.utc),
+        datetime.fromtimestamp(start, UTC),
     )
     assert add(add(at, first), second) == add(at, first + second) >= at + first + second
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -18,7 +18,7 @@ from airflow_handoff.hitl.validation import Refused
 from airflow_handoff.hitl.verdict import Approved, Corrected, Counted, Decision, evaluate_event
 from airflow_handoff.hitl.verdict import apply_decision as becomes
 
-T0 = datetime(2026, 3, 2, 10, tzinfo=timezone.utc)
+T0 = datetime(2026, 3, 2, 10, tzinfo=UTC)
 ADA, BOB, CLEO, DAN = (Respondent(id=name[0], name=name) for name in ("ada", "bob", "cleo", "dan"))
 MINUTE = timedelta(minutes=1)
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from airflow_handoff.hitl.delegation import (
     DelegationGrant,
@@ -15,7 +15,7 @@ from airflow_handoff.hitl.policy import Excluded, Rules
 from airflow_handoff.hitl.question import Question, Respondent
 from airflow_handoff.hitl.state import RequestState
 
-NOW = datetime(2026, 1, 1, tzinfo=timezone.utc)
+NOW = datetime(2026, 1, 1, tzinfo=UTC)
 HOUR = timedelta(hours=1)
 #: An auth manager may use numeric IDs, while a Dag can use IDs or names.
 AWAY = DelegationGrant(delegator="ada", delegator_id="2", receiver="bob", until=NOW + HOUR)

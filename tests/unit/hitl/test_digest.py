@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -34,7 +34,7 @@ def test_digest_formulas_are_stable(vector: dict[str, Any]) -> None:
         ({"b": 1, "a": (1, 2)}, {"a": [1, 2.0], "b": 1}),
         ({"x", "y", "z"}, ["x", "y", "z"]),
         (2**64, float(2**64)),
-        (datetime(2026, 3, 1, tzinfo=timezone.utc), "2026-03-01T00:00:00Z"),
+        (datetime(2026, 3, 1, tzinfo=UTC), "2026-03-01T00:00:00Z"),
     ],
 )
 def test_digest_is_independent_of_the_database(value: Any, same: Any) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 
@@ -12,7 +12,7 @@ from airflow_handoff._store.audit_log import LogEntry, require_supported_format
 from airflow_handoff.hitl import delegation
 from airflow_handoff.hitl.delivery import callback, revocations, token
 
-KEY, NOW = "a-key-for-tests-only", datetime.now(timezone.utc)
+KEY, NOW = "a-key-for-tests-only", datetime.now(UTC)
 
 
 @pytest.mark.parametrize(

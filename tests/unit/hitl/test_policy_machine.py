@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from itertools import permutations
 from typing import Any
 
@@ -32,7 +32,7 @@ from airflow_handoff.hitl.verdict import (
 
 pytestmark = pytest.mark.slow
 
-T0 = datetime(2026, 3, 2, 10, tzinfo=timezone.utc)
+T0 = datetime(2026, 3, 2, 10, tzinfo=UTC)
 PEOPLE = tuple(Respondent(id=str(number), name=f"p{number}") for number in range(6))
 #: Enough steps to end any request with a deadline, including reminders and escalations.
 STEPS = MAX_REMINDERS + 10

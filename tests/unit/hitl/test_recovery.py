@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -13,7 +13,7 @@ from airflow_handoff.hitl.question import Answer, Question, Respondent, Vote
 from airflow_handoff.hitl.recovery import Call, assess_past_events, list_user_names
 from airflow_handoff.hitl.state import RequestState
 
-NOW = datetime(2027, 1, 15, tzinfo=timezone.utc)
+NOW = datetime(2027, 1, 15, tzinfo=UTC)
 QUESTION = Question(subject="Pay?", options=("Approve", "Reject"))
 APPROVAL = RequestState(
     approval_key="ask",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import json
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 from msgspec.structs import replace
@@ -24,7 +24,7 @@ from airflow_handoff.hitl.verdict import Counted, Rejected, Revised, apply_decis
 from airflow_handoff.notifications.content import describe_event
 from airflow_handoff.server.pages.request.round_changes import compare_with_previous_round
 
-NOW = datetime(2027, 1, 4, tzinfo=timezone.utc)
+NOW = datetime(2027, 1, 4, tzinfo=UTC)
 ANNOUNCED = Revisions(takes_review=True)
 ACTIONS = {
     "changes": ("Reject", {}),

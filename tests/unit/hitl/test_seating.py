@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import itertools
 import random
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -17,7 +17,7 @@ from airflow_handoff.hitl.validation import Refused
 from airflow_handoff.hitl.verdict import Approved, Counted, Rejected, apply_decision, evaluate_event
 from airflow_handoff.hitl.votes import map_awaited_users
 
-START = datetime(2026, 1, 1, tzinfo=timezone.utc)
+START = datetime(2026, 1, 1, tzinfo=UTC)
 HOUR = timedelta(hours=1)
 #: The hour of the escalation step.
 STEP = 2

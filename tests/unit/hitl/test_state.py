@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
@@ -15,7 +15,7 @@ from airflow_handoff.hitl.policy import Level, Rules
 from airflow_handoff.hitl.question import FormField, Question, Respondent, Vote
 from airflow_handoff.hitl.state import HANDOFF_KEY, Delegation, InvalidAnswer, RequestState
 
-WHEN = datetime(2026, 3, 1, 12, tzinfo=timezone.utc)
+WHEN = datetime(2026, 3, 1, 12, tzinfo=UTC)
 ADA = Respondent(id="1", name="ada")
 STATE = RequestState(
     approval_key="release",

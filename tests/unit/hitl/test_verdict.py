@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 import pytest
@@ -103,7 +103,7 @@ ADA, EVE = (Respondent(id=str(n), name=name) for n, name in enumerate(("ada", "e
 
 def given_by(state: RequestState, person: Respondent) -> Decision:
     """Return the verdict for an answer by *person*, without access to the auth manager."""
-    return evaluate_event(state, Answer(chosen_options=("a",), respondent=person), datetime.now(timezone.utc))
+    return evaluate_event(state, Answer(chosen_options=("a",), respondent=person), datetime.now(UTC))
 
 
 def test_auth_manager_decision_is_trusted() -> None:

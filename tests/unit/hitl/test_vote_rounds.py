@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from msgspec.structs import replace
@@ -13,7 +13,7 @@ from airflow_handoff.hitl.question import Answer, FormField, Question, Responden
 from airflow_handoff.hitl.state import InvalidAnswer, RequestState, Revisions, ShownResult
 from airflow_handoff.hitl.verdict import Corrected, Counted, Revised, apply_decision, evaluate_event
 
-START = datetime(2027, 1, 4, tzinfo=timezone.utc)
+START = datetime(2027, 1, 4, tzinfo=UTC)
 USERS = ADA, BOB, CLEO = tuple(map(Respondent.from_value, ("ada", "bob", "cleo")))
 FORM = {"text": FormField("text", has_default=True, value="draft")}
 QUESTION = Question(subject="Send?", options=("Approve", "Reject"), form=FORM)

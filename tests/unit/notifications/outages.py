@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any, NamedTuple
 
 import time_machine
@@ -39,7 +39,7 @@ class Service:
 
     def deliver(self, address: str, event: str) -> None:
         """Accept a message, or raise."""
-        minute = (datetime.now(timezone.utc) - WHEN) / MINUTE
+        minute = (datetime.now(UTC) - WHEN) / MINUTE
         if self.is_down(minute, address):
             raise ConnectionError
         self.messages.append(Message(minute, address, event))
@@ -110,7 +110,7 @@ class Request:
     def approve(self, name: str, **values: Any) -> None:
         """Approve as a user."""
         event = build_event("Approve", user={"id": name, "name": name}, **values)
-        self.resume(event | {"responded_at": datetime.now(timezone.utc)})
+        self.resume(event | {"responded_at": datetime.now(UTC)})
 
 
 @contextmanager

@@ -7,7 +7,7 @@ import email.policy
 import json
 import re
 from collections.abc import Callable, Iterator
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from types import SimpleNamespace
 from typing import Any
@@ -37,7 +37,7 @@ from airflow_handoff.notifications.teams import RequestTeamsMessage
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLOperator
 
 KEY = "notifier-key-notifier-key"
-NOW = datetime(2026, 1, 1, 12, tzinfo=timezone.utc)
+NOW = datetime(2026, 1, 1, 12, tzinfo=UTC)
 ADA, BOB = Respondent(id="ada@example.org", name="Ada"), Respondent(id="bob", name="Bob")
 
 
@@ -78,7 +78,7 @@ def claim_of(link: str) -> LinkClaim:
     """Return the claim of a signed link."""
     address = urlsplit(link)
     assert f"{address.scheme}://{address.netloc}{address.path}" == "https://airflow.example/prod/handoff/link"
-    return LinkKeys.parse(KEY).verify_token(parse_qs(address.query)["token"][0], datetime.now(timezone.utc))
+    return LinkKeys.parse(KEY).verify_token(parse_qs(address.query)["token"][0], datetime.now(UTC))
 
 
 def test_only_personal_recipients_get_signed_links(masked: list[str]) -> None:
@@ -127,18 +127,14 @@ def test_signed_links_are_opt_in() -> None:
 
 def test_link_expiry(monkeypatch: pytest.MonkeyPatch) -> None:
     """Links expire at the deadline, after a week, or as configured."""
-    soon = datetime.now(timezone.utc).replace(microsecond=0) + timedelta(hours=2)
+    soon = datetime.now(UTC).replace(microsecond=0) + timedelta(hours=2)
     (notification,) = build_notifications(context(BOB, deadline=soon), {"bob": "B"})
     assert claim_of(notification.link).expires_at == soon
     (notification,) = build_notifications(context(BOB), {"bob": "B"})
-    assert (
-        timedelta(days=6)
-        < claim_of(notification.link).expires_at - datetime.now(timezone.utc)
-        <= timedelta(days=7)
-    )
+    assert timedelta(days=6) < claim_of(notification.link).expires_at - datetime.now(UTC) <= timedelta(days=7)
     monkeypatch.setenv("AIRFLOW__HANDOFF__LINK_LIFETIME", "3600")
     (notification,) = build_notifications(context(BOB), {"bob": "B"})
-    assert claim_of(notification.link).expires_at - datetime.now(timezone.utc) <= timedelta(hours=1)
+    assert claim_of(notification.link).expires_at - datetime.now(UTC) <= timedelta(hours=1)
 
 
 def test_deactivated_users_are_not_notified(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -229,7 +225,7 @@ def test_webhook_is_signed_and_retried(monkeypatch: pytest.MonkeyPatch) -> None:
     last = caught[-1]
     headers = {name.lower(): value for name, value in last["headers"].items()}
     stamp, signature = headers["handoff-timestamp"], headers["handoff-signature"]
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     assert is_genuine("webhook-secret", stamp, signature, last["body"], now)
     assert not is_genuine("other-secret", stamp, signature, last["body"], now)
     assert not is_genuine("webhook-secret", stamp, signature, last["body"] + b" ", now)
@@ -568,7 +564,7 @@ def test_emails_describe_each_event(monkeypatch: pytest.MonkeyPatch) -> None:
     assert len({one["References"].split()[0] for one in sent}) == 1
     asked, *later = [one for one in sent if one["To"] == "ada@example.org"][1:]
     assert [one["In-Reply-To"] for one in later] == [asked["Message-ID"]] * 3
-    assert abs(asked["Date"].datetime - datetime.now(timezone.utc)) < timedelta(minutes=5)
+    assert abs(asked["Date"].datetime - datetime.now(UTC)) < timedelta(minutes=5)
     assert asked["Auto-Submitted"] == "auto-generated"
     for one in sent:
         text, html = (one.get_body((kind,)).get_content() for kind in ("plain", "html"))
@@ -696,7 +692,7 @@ def test_email_names_logical_date_run_deadline_and_values(monkeypatch: pytest.Mo
     }
     asked = context(ADA, form=form, deadline=NOW + timedelta(days=3))
     asked["dag"] = DAG("d", dagrun_timeout=timedelta(hours=1))
-    day = datetime(2025, 3, 4, tzinfo=timezone.utc)
+    day = datetime(2025, 3, 4, tzinfo=UTC)
     asked["dag_run"] = SimpleNamespace(run_type="backfill", logical_date=day, start_date=NOW)
     smtp.RequestMail(shared="team@example.org")(asked)
     assert all("2025-03-04" in message["Subject"] for message in sent)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pydantic
@@ -138,7 +138,7 @@ def test_progress_keeps_the_wait_alive(driver: Driver) -> None:
     """The API server extends the deadline, so the task suspends again when the old timer fires."""
     task = waits(response_timeout=timedelta(seconds=60))
     suspended = driver.start(task)
-    late = (datetime.now(timezone.utc) + timedelta(seconds=500)).isoformat()
+    late = (datetime.now(UTC) + timedelta(seconds=500)).isoformat()
     moved = {**suspended.handoff, "deadline": late, "progress": [["2026-03-01T12:00:00+00:00", "half way"]]}
     timeout = {"error": "Timeout", "error_type": "timeout"}
     rows = len(driver.supervisor.list_messages("CreateHITLDetailPayload"))

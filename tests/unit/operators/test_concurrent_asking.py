@@ -35,7 +35,7 @@ async def run_with_gather(*functions):
 
 
 async def run_in_task_group(*functions):
-    """Unlike asyncio's, this group also exists on Python 3.10."""
+    """Run each function in a task of one group."""
     async with anyio.create_task_group() as group:
         for function in functions:
             group.start_soon(call_async, function)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from typing import Any, TypedDict
 from uuid import UUID
@@ -17,7 +17,7 @@ from airflow_handoff._request.arguments import build_form_fields, collect_errors
 from airflow_handoff._results import corrections, modelform
 from airflow_handoff.hitl.values import describe_input_errors
 
-NOON = datetime(2027, 1, 15, 12, tzinfo=timezone.utc)
+NOON = datetime(2027, 1, 15, 12, tzinfo=UTC)
 
 
 class Order(TypedDict):

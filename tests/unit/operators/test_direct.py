@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from types import SimpleNamespace
 from typing import Any
 
@@ -17,7 +17,7 @@ from airflow_handoff.compat.errors import AirflowFailException, DownstreamTasksS
 from airflow_handoff.compat.params import ParamValidationError
 from airflow_handoff.operators import hitl as ours
 
-WHEN = datetime(2026, 5, 1, 9, tzinfo=timezone.utc)
+WHEN = datetime(2026, 5, 1, 9, tzinfo=UTC)
 ADA = {"id": "7", "name": "ada"}
 MODULES = pytest.mark.parametrize("module", [standard, ours], ids=["standard", "ours"])
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from decimal import Decimal
 from typing import Any
 
@@ -92,8 +92,8 @@ def test_request_from_an_earlier_release_completes(driver: Driver) -> None:
         [1, 2.5, True],
         (1, {"a": (2,)}),
         {"x", "y", "z"},
-        {"at": datetime(2026, 3, 1, 12, 0, 0, 123456, tzinfo=timezone.utc), "sum": Decimal("1.10")},
-        Payment(to="Mira", at=datetime(2026, 3, 1, tzinfo=timezone.utc)),
+        {"at": datetime(2026, 3, 1, 12, 0, 0, 123456, tzinfo=UTC), "sum": Decimal("1.10")},
+        Payment(to="Mira", at=datetime(2026, 3, 1, tzinfo=UTC)),
     ],
     ids=lambda value: type(value).__name__,
 )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 import pytest
@@ -13,7 +13,7 @@ from airflow_handoff.hitl.events import extract_answer
 from airflow_handoff.hitl.question import Answer, Question, Respondent, Vote
 from airflow_handoff.hitl.state import RequestState
 
-WHEN = datetime(2026, 3, 1, 12, tzinfo=timezone.utc)
+WHEN = datetime(2026, 3, 1, 12, tzinfo=UTC)
 ADA = Respondent(id="1", name="ada")
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
@@ -292,7 +292,7 @@ def test_no_reminder_is_sent_after_an_answer(driver: Driver) -> None:
         assigned_users=[ADA], remind_after=HOUR, reminder_notifiers=lambda context: notified.append("nag")
     )
     suspended = driver.start(task)
-    long_ago = (datetime.now(timezone.utc) - 5 * HOUR).isoformat()
+    long_ago = (datetime.now(UTC) - 5 * HOUR).isoformat()
     overdue = {**suspended.handoff, "asked_at": long_ago, "wakes_at": long_ago}
     assert driver.resume_with(task, {"handoff": overdue, "event": build_event("Approve")}).state == "success"
     assert notified == []
@@ -800,7 +800,7 @@ def test_rejection_does_not_skip_the_summary(driver: Driver, everything: bool) -
 
 def test_delegations_are_read_on_suspend(driver: Driver) -> None:
     """Without the plugin, the row then lists both users. The vote counts for the delegator."""
-    until = (datetime.now(timezone.utc) + HOUR).isoformat()
+    until = (datetime.now(UTC) + HOUR).isoformat()
     driver.supervisor.variables["handoff_delegations"] = json.dumps(
         [
             {"from": "ada", "to": "dan", "until": until},

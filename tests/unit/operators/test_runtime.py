@@ -23,7 +23,7 @@ from airflow_handoff.operators.runtime import ExternalRuntimeOperator, check_fun
 
 def test_arguments_keep_their_order_and_are_json():
     """Each is a literal, and times are strings with a format."""
-    moment = datetime.datetime(2026, 1, 2, 3, tzinfo=datetime.timezone.utc)
+    moment = datetime.datetime(2026, 1, 2, 3, tzinfo=datetime.UTC)
     given = {
         "rows": [1, 2.5, None, {"deep": [True]}],
         "at": moment,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from unittest.mock import MagicMock
 from uuid import uuid4
 
@@ -40,6 +40,6 @@ def test_a_task_is_blocked_until_its_reschedule_date(task_id, hours, expected):
     operator = build_serialized_dag().get_task(task_id)
     ti = TaskInstance(operator, run_id="manual", state="up_for_reschedule", dag_version_id=uuid4())
     session = MagicMock()
-    session.scalar.return_value = datetime.now(timezone.utc) + timedelta(hours=hours)
+    session.scalar.return_value = datetime.now(UTC) + timedelta(hours=hours)
     statuses = ti.get_failed_dep_statuses(DepContext(finished_tis=[]), session=session)
     assert [status.dep_name for status in statuses] == expected

@@ -5,14 +5,13 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Iterator, Mapping
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from functools import cache
 from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
-from dateutil.parser import isoparse
 from dev import invoices
 
 from airflow_handoff._results import display
@@ -69,7 +68,7 @@ def lost(stored: Any, read: Any, place: str = "") -> Iterator[str]:
 
 def _time(value: Any) -> datetime | None:
     try:
-        return isoparse(str(value))  # Python 3.10 cannot parse PostgreSQL's offsets.
+        return datetime.fromisoformat(str(value))
     except ValueError:
         return None
 
@@ -190,7 +189,7 @@ def test_signed_links(rows: Rows) -> None:
     """A link that was already emailed stays valid."""
     (link,) = (plain(row["value"]) for row in rows["xcom"] if row["key"] == "link")
     (token,) = parse_qs(urlsplit(link).query)["token"]
-    claim = LinkKeys.parse("throwaway-key-of-the-parked-data").verify_token(token, datetime.now(timezone.utc))
+    claim = LinkKeys.parse("throwaway-key-of-the-parked-data").verify_token(token, datetime.now(UTC))
     state = resumed(rows)["signed", -1]["handoff"]
     assert (claim.ti_id, claim.digest, claim.user.id) == (state["ti_id"], state["digest"], "ada")
 

@@ -12,7 +12,7 @@ import sqlite3
 import uuid
 from collections.abc import Callable
 from contextlib import closing
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from typing import Any, Literal
 
@@ -150,9 +150,7 @@ CORPUS = {
         **KEYED,
     ),
     "timestamps": Case(
-        lambda: [
-            {"id": 1, "at": datetime(2027, 1, 4, 1, 2, 3, 456789, timezone.utc), "day": datetime(2027, 1, 4)}
-        ],
+        lambda: [{"id": 1, "at": datetime(2027, 1, 4, 1, 2, 3, 456789, UTC), "day": datetime(2027, 1, 4)}],
         **KEYED,
     ),
     "accounts": Case(lambda: [{"token_id": 7, "has_password": False}], row_key="token_id"),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import random
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from typing import Any, NamedTuple
 
@@ -128,7 +128,7 @@ class GeneratedTable:
         if self.kind == "frame with IDs":
             return frame.set_axis(pd.Index([4700 + key for key in rows], dtype="int64"))
         if self.kind == "frame by day":
-            days = [datetime(2027, 1, 1, 23, tzinfo=timezone.utc) + timedelta(key) for key in rows]
+            days = [datetime(2027, 1, 1, 23, tzinfo=UTC) + timedelta(key) for key in rows]
             index = pd.DatetimeIndex(days, dtype="datetime64[ns, UTC]", name="day")
             return frame.set_axis(index.tz_convert("Europe/Berlin"))
         return frame.set_index("id") if self.kind == "frame by key" else frame

@@ -8,7 +8,7 @@ import enum
 import importlib
 import io
 import re
-from datetime import datetime, time, timezone
+from datetime import UTC, datetime, time
 
 import attrs
 import numpy as np
@@ -44,7 +44,7 @@ def follow_advice(driver, build, value, advice, fix=None):
         (Colour.RED, ".value"),
         (np.arange(2), ".tolist()"),
         (datetime(9999, 12, 31, 23, 59, 59, 999_000), ".isoformat()"),
-        (datetime.max.replace(tzinfo=timezone.utc), ".isoformat()"),
+        (datetime.max.replace(tzinfo=UTC), ".isoformat()"),
         (datetime.min, ".isoformat()"),
     ],
     ids=lambda value: type(value).__name__,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 
 import numpy as np
@@ -29,7 +29,7 @@ def moment(choose):
 
 def instant(choose):
     """Return a time in UTC."""
-    return moment(choose).replace(tzinfo=timezone.utc)
+    return moment(choose).replace(tzinfo=UTC)
 
 
 def amount(choose):

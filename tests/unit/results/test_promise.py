@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 import enum
 import json
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from typing import TypedDict
 
@@ -197,7 +197,7 @@ class Overdue(BaseModel):
     @computed_field
     def checked_at(self) -> datetime:
         """Changes on each call."""
-        return datetime.now(timezone.utc)
+        return datetime.now(UTC)
 
 
 def test_a_field_that_is_computed_from_today_does_not_reopen_the_request(driver):
@@ -313,7 +313,7 @@ def test_rows_are_compared_before_masking(driver):
     assert approval.approve(excluded_rows={"1": "Too much"}).released == before
 
 
-@pytest.mark.parametrize("zone", [None, timezone.utc], ids=["naive", "zoned"])
+@pytest.mark.parametrize("zone", [None, UTC], ids=["naive", "zoned"])
 def test_the_column_decides_whether_a_time_has_a_zone(driver, zone):
     """An approver in Berlin fills an empty cell."""
     rows = [{"id": 1, "at": None}, {"id": 2, "at": datetime(2027, 1, 4, 10, tzinfo=zone)}]

@@ -9,7 +9,7 @@ import importlib.util
 import io
 import sys
 import uuid
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from decimal import Decimal
 
 import numpy as np
@@ -150,7 +150,7 @@ def test_what_airflow_changes_for_any_task_is_logged(driver, logged):
         "b": None,
     }
     assert "different keys in field 'x'" in logged.pop()
-    assert Approval(driver, [{"at": datetime(2027, 1, 4, tzinfo=timezone.utc)}]).is_open
+    assert Approval(driver, [{"at": datetime(2027, 1, 4, tzinfo=UTC)}]).is_open
     assert logged == []
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from typing import Annotated
 
@@ -188,7 +188,7 @@ def test_a_capped_cell_reopens_the_request(driver):
         [pd.Timestamp("2027-01-15"), None, -3.25],
         [date(2027, 1, 15), 7],
         [date(2027, 1, 15), datetime(2027, 1, 15, 9, 30)],
-        [datetime(2027, 1, 15, tzinfo=timezone.utc), datetime(2027, 1, 15)],
+        [datetime(2027, 1, 15, tzinfo=UTC), datetime(2027, 1, 15)],
         [timedelta(days=1), 7],
         [1.5, True],
         [b"a", "b"],

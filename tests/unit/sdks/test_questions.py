@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import sys
 from pathlib import Path
 
 import pytest
@@ -204,7 +203,6 @@ def test_threads_ask_in_turn_or_fail_if_their_order_changes(program):
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(sys.version_info < (3, 11), reason="TaskGroup is new in Python 3.11")
 @pytest.mark.parametrize("program", ["python"], indirect=True)
 def test_task_group_asks_in_turn(program):
     record, used = allow_only_reading(program, "questions.group")

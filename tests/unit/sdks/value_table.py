@@ -8,7 +8,7 @@ from __future__ import annotations
 import dataclasses
 import enum
 import json
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from pathlib import Path
 from typing import Any
@@ -28,7 +28,7 @@ Model = pydantic.create_model("Model", __module__="shop", **{k: (v, ...) for k, 
 Region = enum.Enum("Region", {"EU": "eu"}, type=str)
 Priority = enum.IntEnum("Priority", {"HIGH": 3})
 ORDER = {"amount": 420, "price": Decimal("19.99"), "due": date(2027, 1, 15)}
-NOON = datetime(2027, 1, 15, 12, 0, 0, 123456, timezone.utc)
+NOON = datetime(2027, 1, 15, 12, 0, 0, 123456, UTC)
 
 #: The field of the task ``typed_values``, the input, and the expected result if it differs from the input.
 VALID: dict[str, tuple[Any, ...]] = {

@@ -7,7 +7,7 @@ import logging
 import uuid
 from collections.abc import Callable, Iterator
 from dataclasses import replace
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
@@ -18,7 +18,7 @@ from airflow_handoff.compat.trigger import AlreadyAnswered, RequestGone, StoredA
 from airflow_handoff.triggers import hitl
 from airflow_handoff.triggers.hitl import HITLTrigger
 
-START = datetime(2026, 1, 1, tzinfo=timezone.utc)
+START = datetime(2026, 1, 1, tzinfo=UTC)
 TI_ID = uuid.UUID("01900000-0000-7000-8000-000000000001")
 ALICE = {"id": "alice", "name": "Alice"}
 

@@ -25,7 +25,7 @@ from airflow_handoff.wire.frames import (
     encode_frame,
 )
 
-UTC = datetime.timezone.utc
+UTC = datetime.UTC
 
 
 def noted(value: Any) -> Any:

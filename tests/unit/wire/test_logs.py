@@ -6,7 +6,7 @@ import io
 import json
 import logging
 import time
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
@@ -25,7 +25,7 @@ from airflow_handoff.wire.logs import (
     parse_line,
 )
 
-NOON = datetime(2026, 11, 30, 12, 0, 0, 250000, tzinfo=timezone.utc)
+NOON = datetime(2026, 11, 30, 12, 0, 0, 250000, tzinfo=UTC)
 
 
 def read(data: bytes, max_line: int = 1 << 20) -> list[LogRecord]:

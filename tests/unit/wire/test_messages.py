@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import functools
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any, get_args
 
 import msgspec
@@ -28,7 +28,7 @@ from airflow_handoff.wire.requests import AwaitInputTask, DeferTask, GetVariable
 from airflow_handoff.wire.values import Message
 
 NEWEST = read_newest_schema_version()
-NOW = datetime(2026, 11, 30, 10, 0, tzinfo=timezone.utc)
+NOW = datetime(2026, 11, 30, 10, 0, tzinfo=UTC)
 
 
 def bodies(vector: Vector) -> list[Any]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import subprocess
 import sys
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 import pytest
@@ -27,7 +27,7 @@ from airflow_handoff.wire.session import RequestReceived, RequestRefused, Superv
 from airflow_handoff.wire.states import SessionMisuse, State, Violation
 from airflow_handoff.wire.task_session import ReplyReceived, Started, TaskSession
 
-NOW = datetime(2026, 11, 30, 12, 0, tzinfo=timezone.utc)
+NOW = datetime(2026, 11, 30, 12, 0, tzinfo=UTC)
 STARTUP: dict[str, Any] = read(VECTORS / "StartupDetails.json")[0].decoded[1]
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import shutil
 import sys
 import tempfile
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from dev.stack import ROOT, Stack
@@ -65,7 +65,7 @@ def prepare(stack: Stack) -> None:
                 if option:
                     answer(stack, dag_id, run_id, "review", option, index)
     answer(stack, "single", "open", "revised", "Approve")
-    soon = datetime.now(timezone.utc) + timedelta(seconds=30)
+    soon = datetime.now(UTC) + timedelta(seconds=30)
     for receiver, start in (("mira", soon.isoformat()), ("ada", "2098-01-01T00:00:00Z")):
         body = {"from": "grace", "to": receiver, "start": start, "until": "2099-01-01T00:00:00Z"}
         stack.client("grace").post("/handoff/v1/delegations", json=body).raise_for_status()

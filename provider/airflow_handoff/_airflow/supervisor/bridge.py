@@ -14,7 +14,7 @@ import logging
 import os
 import signal
 from collections.abc import Callable, Iterator, Mapping
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from types import SimpleNamespace
 from typing import Any
 
@@ -239,7 +239,7 @@ def build_startup_details(
             "name": getattr(bundle, "name", "") or "",
             "version": getattr(bundle, "version", None),
         },
-        "start_date": getattr(ti, "start_date", None) or datetime.now(timezone.utc),
+        "start_date": getattr(ti, "start_date", None) or datetime.now(UTC),
         "ti_context": context,
         "sentry_integration": "",
     }

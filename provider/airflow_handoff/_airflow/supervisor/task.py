@@ -11,7 +11,7 @@ import functools
 import logging
 import time
 from collections.abc import Callable, Mapping
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from airflow_handoff._airflow.supervisor.config import (
@@ -373,7 +373,7 @@ class TaskSupervisor(ActivitySubprocess):
         if self.should_retry:
             # Mask the reason, because it can include the program's output.
             reason = mask_retry_reason(failure)[:MAX_REASON_CHARS]
-            message = RetryTask(end_date=datetime.now(tz=timezone.utc), retry_reason=reason)
+            message = RetryTask(end_date=datetime.now(tz=UTC), retry_reason=reason)
             # If this fails, the scheduler starts the retry. Reporting "failed" instead would be final.
             self._try_state_update(lambda: self._send_terminal_state_msg(message))
             return "up_for_retry"
@@ -384,7 +384,7 @@ class TaskSupervisor(ActivitySubprocess):
         self.client.task_instances.finish(
             id=self.id,
             state=state,
-            when=datetime.now(tz=timezone.utc),
+            when=datetime.now(tz=UTC),
             rendered_map_index=self._rendered_map_index,
         )
 

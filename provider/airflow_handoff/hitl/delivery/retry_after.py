@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 
 
@@ -16,6 +16,6 @@ def parse_retry_after(header: str | None, now: datetime | None = None) -> float 
     except (TypeError, ValueError):  # The type depends on the Python version.
         return None
     if retry_at.tzinfo is None:
-        retry_at = retry_at.replace(tzinfo=timezone.utc)
-    now = now or datetime.now(timezone.utc)
+        retry_at = retry_at.replace(tzinfo=UTC)
+    now = now or datetime.now(UTC)
     return max(0.0, (retry_at - now).total_seconds())

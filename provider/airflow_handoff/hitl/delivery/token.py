@@ -10,7 +10,7 @@ import hashlib
 import hmac
 import re
 from dataclasses import dataclass, field
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from airflow_handoff._schema import formats
 from airflow_handoff.exceptions import HandoffError
@@ -114,11 +114,11 @@ class LinkKeys:
         claims = decode_json(body)
         formats.LINK_TOKEN.check_version(claims)
         ti_id, digest, user_id, name, expires, option, *optional_claims = claims
-        expires_at = datetime.fromtimestamp(expires, timezone.utc)
+        expires_at = datetime.fromtimestamp(expires, UTC)
         created_at = None
         if optional_claims:
             (created_timestamp,) = optional_claims
-            created_at = datetime.fromtimestamp(created_timestamp, timezone.utc)
+            created_at = datetime.fromtimestamp(created_timestamp, UTC)
         if now >= expires_at:
             raise InvalidLink("This link has expired.", expired=True)
         return LinkClaim(ti_id, digest, Respondent(id=user_id, name=name), expires_at, option, created_at)

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import timezone, tzinfo
+from datetime import UTC, tzinfo
 from typing import Any, ClassVar
 from uuid import UUID
 
@@ -26,7 +26,7 @@ class Formats:
     """
 
     locale: str | None = None
-    zone: tzinfo = timezone.utc
+    zone: tzinfo = UTC
 
 
 CANONICAL = Formats()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import re
 from collections.abc import Iterator
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta
 from typing import Any
 
 from pydantic_core import SchemaValidator, to_jsonable_python
@@ -20,7 +20,7 @@ _AMOUNT = re.compile(r"(\d{1,12}(?:\.\d{1,6})?) ?(d(?:ays?)?|h(?:ours?)?|m(?:in(
 
 
 def _parse_iso(type_name: str, value: object) -> Any:
-    """Parse with Pydantic, because ``fromisoformat`` is incomplete on Python 3.10."""
+    """Parse with Pydantic, which also reads durations, so that every type follows the same rules."""
     # Pydantic would read a bare number as a Unix timestamp.
     if not isinstance(value, str) or re.fullmatch(r"[-+]?[\d.]*", value.strip()):
         raise ValueError(f"not an ISO 8601 string: {value!r}")
@@ -175,7 +175,7 @@ class DateTime(FieldType):
     def _load(self, value: Any) -> datetime:
         timestamp: datetime = _parse_iso("datetime", value)
         if timestamp.tzinfo is None:
-            return timestamp.replace(tzinfo=timezone.utc)
+            return timestamp.replace(tzinfo=UTC)
         return timestamp
 
     def _format_for_input(self, value: Any, formats: Formats) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import datetime, timezone, tzinfo
+from datetime import UTC, datetime, tzinfo
 from typing import NamedTuple
 
 from airflow_handoff.hitl.approvers import (
@@ -148,7 +148,7 @@ class Description:
             self.state, self.circumstances.deadline, has_objection=has_objection, before_clear=before_clear
         )
 
-    def describe_earlier_decision(self, format_name: NameFormatter = str, zone: tzinfo = timezone.utc) -> str:
+    def describe_earlier_decision(self, format_name: NameFormatter = str, zone: tzinfo = UTC) -> str:
         """Return why it is asked again after a clear or a retry, or an empty string."""
         earlier = self.circumstances.earlier
         about_decision = ""
@@ -157,7 +157,7 @@ class Description:
             about_decision = describe_earlier_decision(earlier.decision, subject, zone, format_name)
         return earlier.build_notice(about_decision, self.state)
 
-    def summarize_earlier_decision(self, zone: tzinfo = timezone.utc) -> str:
+    def summarize_earlier_decision(self, zone: tzinfo = UTC) -> str:
         """Like :meth:`describe_earlier_decision`, for messages and signed links."""
         earlier = self.circumstances.earlier
         about_decision = summarize_earlier_decision(earlier.decision, zone) if earlier.decision else ""

@@ -11,7 +11,7 @@ import hashlib
 import math
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from fastapi import Request, Response
@@ -155,10 +155,10 @@ def _verify_link(
     if is_file_token:
         keys = keys.derive_file_keys()
     try:
-        claim = keys.verify_token(token, datetime.now(timezone.utc))
+        claim = keys.verify_token(token, datetime.now(UTC))
     except InvalidLink as error:
         if error.expired and (is_viewing or answer):
-            claim = keys.verify_token(token, datetime.min.replace(tzinfo=timezone.utc))
+            claim = keys.verify_token(token, datetime.min.replace(tzinfo=UTC))
             expired_link = VerifiedLink(token, claim, SignedUser.from_claim(claim), is_expired=True)
             if answer and _has_ticket(expired_link, answer):
                 return expired_link

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import zoneinfo
 from contextlib import suppress
-from datetime import date, datetime, time, timezone, tzinfo
+from datetime import UTC, date, datetime, time, tzinfo
 
 from babel import Locale, UnknownLocaleError
 from babel.dates import format_date, format_time
@@ -48,7 +48,7 @@ def _parse_zone(name: str | None) -> tzinfo:
     if name:
         with suppress(ValueError, OSError, zoneinfo.ZoneInfoNotFoundError):
             return zoneinfo.ZoneInfo(name)
-    return timezone.utc
+    return UTC
 
 
 def parse_date_range(first_day: str, last_day: str, zone: tzinfo) -> tuple[datetime | None, datetime | None]:
@@ -61,7 +61,7 @@ def parse_date_range(first_day: str, last_day: str, zone: tzinfo) -> tuple[datet
         if not text:
             return None
         try:
-            return datetime.combine(date.fromisoformat(text), time_of_day, zone).astimezone(timezone.utc)
+            return datetime.combine(date.fromisoformat(text), time_of_day, zone).astimezone(UTC)
         except (ValueError, OverflowError):
             raise ApiError(400, f"Expected a date such as 2027-01-31, got “{text[:40]}”.") from None
 
@@ -83,7 +83,7 @@ def format_recent_time(timestamp: datetime, formats: Formats) -> str:
 
 def format_deadline(timestamp: datetime, formats: Formats, now: datetime | None = None) -> str:
     """Describe a deadline briefly: ``in 5 hours``, or ``tomorrow``, ``Friday`` or a date, with the time."""
-    now = now or datetime.now(timezone.utc)
+    now = now or datetime.now(UTC)
     local = timestamp.astimezone(formats.zone)
     day = local.date()
     days_left = (day - now.astimezone(formats.zone).date()).days

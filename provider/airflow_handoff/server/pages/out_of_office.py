@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
 from fastapi import Request, Response
@@ -69,7 +69,7 @@ def _create_delegation(user: BaseUser, form_data: forms.FormData) -> str:
     start, until = parse_date_range(
         form_data.get("first", ""), form_data.get("last", ""), read_submitted_formats(form_data).zone
     )
-    if until is None or until <= datetime.now(timezone.utc):
+    if until is None or until <= datetime.now(UTC):
         raise ApiError(400, "Enter a last day that is today or later.")
     delegation, reach = delegations.create_delegation(
         user, delegator=None, receiver=users.resolve_username(receiver), until=until, start=start

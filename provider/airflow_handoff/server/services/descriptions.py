@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from pydantic import AwareDatetime, TypeAdapter, ValidationError
 
@@ -58,7 +58,7 @@ def read_descriptions(requests: Sequence[StoredRequest]) -> list[Description]:
     outcomes = read_outcomes(closed_requests) if closed_requests else {}
     entries_by_task = _read_entries(requests)
     tasks_with_past = read_task_requests(select_tasks_with_past(requests))
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     descriptions = []
     for request in requests:
         record = request.record

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from airflow.providers.standard.operators import hitl as standard
@@ -128,7 +128,7 @@ def _resolve_assignees(state: RequestState) -> list[Respondent]:
     """Return the assignees with the IDs of their accounts, because Airflow does not match names."""
     if not state.question.assigned_users:
         return []
-    users = list_assignees_and_delegates(state, datetime.now(timezone.utc))
+    users = list_assignees_and_delegates(state, datetime.now(UTC))
     if apiserver.filter_known_users([user.id for user in users]) is None:  # It cannot list its users.
         names = [user.name for user in users if user.id == user.name and not _UUID.fullmatch(user.id)]
         if names and accounts.is_keycloak():

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.question import Respondent
@@ -66,7 +66,7 @@ def _check_slot(request: StoredRequest, outlook: Outlook | None) -> Obstacle | N
     answered_at = record.row.responded_at if record.row else None
     if answered_at is None or record.state not in ("scheduled", "queued"):
         return None
-    if request.is_paused or record.dag_gone or datetime.now(timezone.utc) - answered_at < _USUAL_START_DELAY:
+    if request.is_paused or record.dag_gone or datetime.now(UTC) - answered_at < _USUAL_START_DELAY:
         return None
     detail = "The answer is saved, but Airflow has not yet started the task that processes it."
     if request.is_pending:
@@ -86,7 +86,7 @@ def _check_slot(request: StoredRequest, outlook: Outlook | None) -> Obstacle | N
 def check_assignees(request: StoredRequest, availability: Availability) -> Obstacle | None:
     """Return an obstacle if too few assignees have an active account and the permission to answer."""
     state = request.state
-    assignees = request.list_current_assignees(datetime.now(timezone.utc))
+    assignees = request.list_current_assignees(datetime.now(UTC))
     if not assignees or (state and state.callback):
         return None
 

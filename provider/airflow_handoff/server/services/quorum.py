@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from airflow_handoff.hitl.approvers import (
     compute_escalation_level,
@@ -20,7 +20,7 @@ def find_missing_voters(state: RequestState, can_answer: Callable[[Respondent], 
     rules = state.policy
     if rules is None or needed_approvals(rules) <= 1:
         return []
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     level = compute_escalation_level(state, now)
     current_assignees = list_users_at_level(rules, level)
     if not current_assignees:

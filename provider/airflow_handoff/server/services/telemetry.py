@@ -6,7 +6,7 @@ import functools
 import logging
 import threading
 from collections import Counter
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from airflow_handoff._airflow import assignees, metrics
 from airflow_handoff._store import answers, inbox
@@ -47,7 +47,7 @@ def count_accepted_answer(request: StoredRequest, submission: Submission, decisi
     if asked_at is None and row is not None:
         asked_at = row.created_at
     if asked_at is not None:
-        waited = datetime.now(timezone.utc) - asked_at
+        waited = datetime.now(UTC) - asked_at
         metrics.record_duration(WAITED, waited, {"kind": state.kind if state else "foreign"})
 
 
@@ -65,7 +65,7 @@ def record_answer_error(request: StoredRequest, code: str) -> None:
     """Add an invalid or denied answer to the request's trace. Blocks on the row lock."""
     record = request.record
     kwargs = request.record.next_kwargs
-    event = TraceEvent(at=datetime.now(timezone.utc), name="refused", detail=code)
+    event = TraceEvent(at=datetime.now(UTC), name="refused", detail=code)
     try:
         # If the request has changed in between, only this event is lost.
         answers.replace_kwargs(record.ti_id, kwargs, RequestState.amend_kwargs(kwargs, event=event))
@@ -113,7 +113,7 @@ def update_gauges(reported_dags: frozenset[str]) -> frozenset[str]:
     :param reported_dags: The previous result. Dags that no longer have pending requests are reset to 0.
     :returns: The Dags with pending requests.
     """
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     pending_by_dag = inbox.count_pending_by_dag()
     ages = {
         dag_id: max((now - oldest).total_seconds(), 0.0) for dag_id, (_, oldest) in pending_by_dag.items()

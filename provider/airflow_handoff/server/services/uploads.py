@@ -6,7 +6,7 @@ import asyncio
 import io
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 from weakref import WeakValueDictionary
 
@@ -56,7 +56,7 @@ def authorize_upload(user: BaseUser | SignedUser, task_key: TaskKey) -> Access:
         raise ApiError(403, denial.reason, code=denial.code)
     request = StoredRequest.load(task_key).copy_with_vote_counted()
     require_pending(request)
-    if not request.is_open or request.is_late(datetime.now(timezone.utc)):
+    if not request.is_open or request.is_late(datetime.now(UTC)):
         raise ApiError(409, "This request is no longer waiting for an answer.")
     if request.record.non_python or not is_handled_by_handoff(request.record):
         raise ApiError(400, "Only the requests of Handoff's Python tasks accept files.")

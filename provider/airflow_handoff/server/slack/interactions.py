@@ -8,7 +8,7 @@ import logging
 import time
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, replace
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from starlette.concurrency import run_in_threadpool
@@ -158,7 +158,7 @@ async def process_interaction(interaction: Interaction) -> None:
 
 async def _submit_answer(interaction: Interaction, send_reply: Callable[[str], Awaitable[None]]) -> str:
     """Submit the answer until it is saved or refused, and return the final message."""
-    arrived_at = datetime.now(timezone.utc)
+    arrived_at = datetime.now(UTC)
     give_up_at = time.monotonic() + MAX_RETRY_SECONDS
     is_delayed = False
     while True:
@@ -251,7 +251,7 @@ def _authorize_interaction(interaction: Interaction) -> tuple[StoredRequest, Sig
         raise ApiError(409, _OUTDATED_MESSAGE)
     # A click has the same authority as a signed link from when the request opened, and is revoked like one.
     approver = _find_airflow_user(interaction.member, state)
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     user = SignedUser.from_claim(
         LinkClaim(
             record.ti_id, click.digest, approver, now, created_at=state.asked_at or record.row.created_at

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -13,7 +13,7 @@ from airflow_handoff.hitl.delivery.revocations import (
 )
 from airflow_handoff.hitl.question import Respondent
 
-NOW = datetime(2026, 12, 24, 9, tzinfo=timezone.utc)
+NOW = datetime(2026, 12, 24, 9, tzinfo=UTC)
 CAROL = Respondent(id="4", name="carol")
 
 

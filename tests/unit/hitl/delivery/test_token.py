@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import string
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from tests.forged import forged_tokens
@@ -20,7 +20,7 @@ from airflow_handoff.hitl.delivery.token import (
 )
 from airflow_handoff.hitl.question import Respondent
 
-NOW = datetime(2026, 1, 1, 12, tzinfo=timezone.utc)
+NOW = datetime(2026, 1, 1, 12, tzinfo=UTC)
 OLD, NEW = "old-key-old-key-old-key", "new-key-new-key-new-key"
 KEYS = LinkKeys.parse(f"{NEW}, {OLD}")
 

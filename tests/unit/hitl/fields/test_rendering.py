@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from decimal import Decimal
 from itertools import combinations, product
 
@@ -45,7 +45,7 @@ def test_result_as_a_table():
 
 def test_read_only_values_use_the_formats_of_the_reader():
     """Numbers and times follow the reader's formats, and a number never wraps."""
-    value = [{"sum": Decimal("1234567.80"), "at": datetime(2027, 1, 15, 14, 30, tzinfo=timezone.utc)}]
+    value = [{"sum": Decimal("1234567.80"), "at": datetime(2027, 1, 15, 14, 30, tzinfo=UTC)}]
     html = render_html(source(value, Formats("de")))
     assert '<td align="right" nowrap="">1.234.567,80</td>' in html
     assert "<td>15.01.2027, 14:30 UTC</td>" in html
@@ -78,7 +78,7 @@ def test_different_results_look_different(reader):
     words = dict.fromkeys(["", *results.PIECES, *pairs, "a: b", "• a", "• a • b", "#1", "1.50", "No"])
     others = [None, True, False, [], {}, 1250, 1.25, Decimal("1.250"), Decimal("1.50"), ["a"], ["a", "b"]]
     others += [[["a"]], [["a"], ["b"]], [["a", "b"]], {"a": "b"}, [{"a": "b"}], [{"a": "b"}, {}], {"a": {}}]
-    others += [datetime(2027, 1, 1, 9, 0, 0, fraction, timezone.utc) for fraction in (0, 1)]
+    others += [datetime(2027, 1, 1, 9, 0, 0, fraction, UTC) for fraction in (0, 1)]
     values = [*words, *others]
     looks = {}
     for value in [*values, *({"k": value} for value in values), *({word: 1} for word in words)]:

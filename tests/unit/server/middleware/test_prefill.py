@@ -6,7 +6,7 @@ import asyncio
 import gzip
 import json
 from base64 import urlsafe_b64encode
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from types import SimpleNamespace
 from typing import Any
 
@@ -18,7 +18,7 @@ from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 from airflow_handoff.server.services.answers import shown_question
 from airflow_handoff.server.services.request import RequestStatus
 
-ASKED_AT = datetime(2026, 1, 1, tzinfo=timezone.utc)
+ASKED_AT = datetime(2026, 1, 1, tzinfo=UTC)
 QUESTION = {
     "task_instance": {"dag_id": "d", "dag_run_id": "r+1", "task_id": "g.ask", "map_index": -1, "id": "ti-2"},
     "created_at": "2026-01-01T00:00:00Z",
@@ -112,7 +112,7 @@ def test_details_include_question_marker(known: list[Any]) -> None:
     body = ask(referer=plain)[1]
     assert blanks(body) == shown_question.encode_as_spaces("ti-2:abc")
     assert body["params"] == QUESTION["params"], "the form is Airflow's own"
-    for other in (open_request("ti-3"), open_request(asked_at=datetime(2026, 1, 2, tzinfo=timezone.utc))):
+    for other in (open_request("ti-3"), open_request(asked_at=datetime(2026, 1, 2, tzinfo=UTC))):
         known[:] = [other]
         found = blanks(ask(referer=plain)[1])
         assert found == shown_question.encode_as_spaces(shown_question.CLOSED_MARKER)

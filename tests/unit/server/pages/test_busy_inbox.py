@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import html
 import re
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from dev import rows
@@ -94,7 +94,7 @@ async def test_another_run_with_another_subject_needs_no_warning(api, dag_id):
 async def test_a_generated_run_id_is_only_in_the_details(api, dag_id):
     run_id = "manual__2020-01-05T09:30:12.123456+00:00"
     rows.add_run(dag_id, run_id)
-    rows.change_run(dag_id, run_id, run_after=datetime(2020, 1, 5, 9, 30, 12, tzinfo=timezone.utc))
+    rows.change_run(dag_id, run_id, run_after=datetime(2020, 1, 5, 9, 30, 12, tzinfo=UTC))
     rows.add_task(dag_id, run_id, "ask")
     for url, count in (("/handoff/inbox", 0), ("/handoff/next", 1)):
         text = extract_text(await open_url(api, url))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -18,7 +18,7 @@ from airflow_handoff.server.services.request import (
     UnreadableState,
 )
 
-NOW = datetime(2026, 1, 1, 12, tzinfo=timezone.utc)
+NOW = datetime(2026, 1, 1, 12, tzinfo=UTC)
 SETTLE = timedelta(seconds=8)
 QUESTION = Question(subject="s", options=("a", "b"))
 STATE = RequestState(approval_key="k", kind="hitl", question=QUESTION, digest=QUESTION.digest)

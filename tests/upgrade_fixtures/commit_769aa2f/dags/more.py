@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from airflow.sdk import DAG, Param, task
 from more_models import Invoice
@@ -27,7 +27,7 @@ def people_of(kind: str, name: str) -> list[str]:
     return {"group:finance": ["ada", "grace", "mira"]}[f"{kind}:{name}"]
 
 
-with DAG("more", schedule=None, start_date=datetime(2026, 1, 1, tzinfo=timezone.utc)):
+with DAG("more", schedule=None, start_date=datetime(2026, 1, 1, tzinfo=UTC)):
     MigratedApproval(
         task_id="timed_approval", subject="Approve within two days?", response_timeout=timedelta(days=2)
     )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from airflow.sdk import DAG, Param, task
 from pydantic import BaseModel, Field
@@ -38,9 +38,7 @@ class Expense(BaseModel):
 
 def keep_link(context):
     """Keep the signed link that a mail would carry."""
-    (letter,) = build_notifications(
-        context, {"ada": "ada@example.org"}, now=datetime(2099, 1, 1, tzinfo=timezone.utc)
-    )
+    (letter,) = build_notifications(context, {"ada": "ada@example.org"}, now=datetime(2099, 1, 1, tzinfo=UTC))
     context["ti"].xcom_push(key="link", value=letter.link)
 
 
@@ -51,7 +49,7 @@ def next_draft(context, comment):
     )
 
 
-with DAG("requests", schedule=None, start_date=datetime(2026, 1, 1, tzinfo=timezone.utc)):
+with DAG("requests", schedule=None, start_date=datetime(2026, 1, 1, tzinfo=UTC)):
 
     @task
     def after_approve(answer: dict) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from airflow.sdk import DAG, task, task_group
 
@@ -21,7 +21,7 @@ def store_links(context):
         from airflow_handoff.notifications.builder import build_notifications
 
         addresses = {name: f"{name}@example.org" for name in ("ada", "olaf")}
-        for message in build_notifications(context, addresses, now=datetime.now(timezone.utc)):
+        for message in build_notifications(context, addresses, now=datetime.now(UTC)):
             context["ti"].xcom_push(key=f"link_{message.person.id}", value=message.link)
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 
 from airflow.sdk import DAG, task
@@ -25,7 +25,7 @@ def crash_once(context):
 def store_link(context):
     """Store the signed link that an email would contain. It is dated so that the fixture does not expire."""
     if IS_RECORDING:
-        sent_at = datetime(2098, 1, 1, tzinfo=timezone.utc)
+        sent_at = datetime(2098, 1, 1, tzinfo=UTC)
         (notification,) = build_notifications(context, {"ada": "ada@example.org"}, now=sent_at)
         context["ti"].xcom_push(key="link", value=notification.link)
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from airflow.sdk import DAG, task
 
@@ -26,7 +26,7 @@ def crash_once(context):
 def store_link(context):
     """Store Ada's signed link. It is dated so that the fixture does not expire."""
     if IS_RECORDING:
-        sent_at = datetime(2098, 1, 1, tzinfo=timezone.utc)
+        sent_at = datetime(2098, 1, 1, tzinfo=UTC)
         (notification,) = build_notifications(context, {"ada": ADDRESSES["ada"]}, now=sent_at)
         context["ti"].xcom_push(key="link", value=notification.link)
 

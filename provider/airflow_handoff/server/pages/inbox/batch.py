@@ -13,7 +13,7 @@ import textwrap
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, NamedTuple
 from uuid import UUID
 
@@ -220,7 +220,7 @@ async def answer_selected_requests(
     build_url: Callable[[StoredRequest], str],
 ) -> dict[str, AnswerResult]:
     """Answer the selected requests, and return the result of each. A failure affects only its own request."""
-    arrived_at = datetime.now(timezone.utc)
+    arrived_at = datetime.now(UTC)
     started_at = time.monotonic()
     checkbox_values = list(dict.fromkeys(form_data.getlist("request")))
     option = form_data.get("option", "")

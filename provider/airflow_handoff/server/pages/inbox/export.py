@@ -8,7 +8,7 @@ import itertools
 import logging
 import tempfile
 from collections.abc import Iterable, Iterator
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from fastapi import Request, Response
@@ -46,7 +46,7 @@ def export(request: Request, user: User) -> Response:
         log.error("Could not write the temporary files of an export: %s", error)
         text = "The export failed because the API server cannot write temporary files."
         raise ApiError(503, f"{text} Ask an Airflow administrator to check its TMPDIR.") from None
-    name = f"decisions-{datetime.now(timezone.utc):%Y-%m-%d}.xlsx"
+    name = f"decisions-{datetime.now(UTC):%Y-%m-%d}.xlsx"
     return StreamingResponse(
         itertools.chain([first_chunk], content),
         media_type=workbook.MEDIA_TYPE,
@@ -59,7 +59,7 @@ def export_csv(request: Request, user: User) -> Response:
     """Download the rows of the workbook's first sheet."""
     content = _write_csv(user, lists.parse_history_query(request).filters)
     first_chunk = next(content)
-    name = f"decisions-{datetime.now(timezone.utc):%Y-%m-%d}.csv"
+    name = f"decisions-{datetime.now(UTC):%Y-%m-%d}.csv"
     return StreamingResponse(
         itertools.chain([first_chunk], content),
         media_type="text/csv",

@@ -6,7 +6,7 @@ import functools
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, fields, replace
-from datetime import timezone, tzinfo
+from datetime import UTC, tzinfo
 from typing import Any
 from urllib.parse import urlencode
 
@@ -59,7 +59,7 @@ class ListQuery:
     #: The first and last day of the history, as ISO dates in *zone*. ``None`` stands for the default.
     since: str | None = None
     until: str = ""
-    zone: tzinfo = timezone.utc
+    zone: tzinfo = UTC
 
     @property
     def filters(self) -> RequestFilters:

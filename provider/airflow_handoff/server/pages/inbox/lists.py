@@ -6,7 +6,7 @@ import hashlib
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
 from fastapi import Request, Response
@@ -156,7 +156,7 @@ def _build_history_content(request: Request, user: BaseUser, query: ListQuery) -
 
 
 def _find_page_obstacles(page: inbox.RequestPage) -> list[list[Obstacle]]:
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     availability = Availability()
     availability.load_accounts(
         user for request in page.requests for user in request.list_current_assignees(now)
@@ -268,8 +268,7 @@ def _build_row(
         "asked_again": description.describe_earlier_decision(names.format_name, formats.zone),
         "preview": previews.build_preview(request, formats),
         "deadline": request.deadline,
-        "urgent": request.deadline is not None
-        and request.deadline - datetime.now(timezone.utc) < _URGENCY_WINDOW,
+        "urgent": request.deadline is not None and request.deadline - datetime.now(UTC) < _URGENCY_WINDOW,
     }
 
 

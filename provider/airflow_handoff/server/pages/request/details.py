@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from airflow_handoff.hitl.approvers import compute_escalation_level, join_with_and
 from airflow_handoff.hitl.fields import Formats
@@ -17,7 +17,7 @@ from airflow_handoff.server.services.users.display_names import DisplayNames
 def iter_details(request: StoredRequest, names: DisplayNames, formats: Formats) -> Iterator[tuple[str, str]]:
     """Yield the label and the text of each detail."""
     state = request.state
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     if state is None or state.policy is None:
         return
     if sentences := list(_describe_escalation(state, now, names, formats)):

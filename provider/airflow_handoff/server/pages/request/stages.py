@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Sequence
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from airflow_handoff._airflow import apiserver
@@ -157,7 +157,7 @@ def describe_earlier_stages(record: RequestRecord, recipient: Respondent) -> lis
     account = find_account(recipient)
     if not account:
         return []
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     names = DisplayNames(account)
     for stage in read_earlier_stages(StoredRequest(record, state=None), account, ENGLISH, now).shown:
         lines.append(f"{truncate_at_word(stage.subject, 200)} \N{EM DASH} {stage.status.text}")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
 from pydantic import AwareDatetime, TypeAdapter, ValidationError
@@ -247,7 +247,7 @@ def _list_escalations(request: StoredRequest, outcome: Outcome) -> list[Timeline
         except ValidationError:
             return []
     elif request.is_pending:
-        times = list_escalation_times(state, compute_escalation_level(state, datetime.now(timezone.utc)))
+        times = list_escalation_times(state, compute_escalation_level(state, datetime.now(UTC)))
     else:
         times = list_escalation_times(state, state.level)
     return [TimelineEntry(due_at, "The request", "was escalated") for due_at in times]
@@ -458,7 +458,7 @@ def _iter_other_events(log_entries: Sequence[AnyLogEntry], user: BaseUser | None
 
 def sort_by_time(entries: list[TimelineEntry]) -> list[TimelineEntry]:
     """Return the entries from the oldest to the newest."""
-    return sorted(entries, key=lambda entry: entry.at or datetime.now(timezone.utc))
+    return sorted(entries, key=lambda entry: entry.at or datetime.now(UTC))
 
 
 def _pop_match(entries: list[TimelineEntry], log_entry: LogEntry[kinds.Answer]) -> TimelineEntry | None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections import defaultdict
 from collections.abc import Sequence
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
 
@@ -339,7 +339,7 @@ def _build_pending_content(
 ) -> dict[str, Any]:
     question = request.question
     row = request.record.row
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     offered_options = tuple(
         option for option in question.options if allowed_options is None or option in allowed_options
     )

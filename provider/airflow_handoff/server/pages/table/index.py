@@ -9,7 +9,7 @@ import functools
 import re
 from collections.abc import Callable, Hashable
 from dataclasses import replace
-from datetime import timezone
+from datetime import UTC
 from typing import Any, Literal, TypeVar
 
 from airflow_handoff._store.cache import LruCache
@@ -125,7 +125,7 @@ class TableIndex:
         )
         if cells and are_numbers:
             return "number"
-        if cells and all(values.parse_date(cell, timezone.utc) for cell in cells):
+        if cells and all(values.parse_date(cell, UTC) for cell in cells):
             return "date"
         return "text"
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from itertools import islice
 
 from airflow_handoff.hitl.tables.review import Patch
@@ -20,7 +20,7 @@ def _build_number_matcher(separator: str, point: str) -> Callable[[str], object]
 def _build_date_matcher(layout: str) -> Callable[[str], object]:
     def parse_date(text: str) -> datetime | None:
         try:
-            return datetime.strptime(text, layout).replace(tzinfo=timezone.utc)
+            return datetime.strptime(text, layout).replace(tzinfo=UTC)
         except ValueError:
             return None
 
@@ -32,7 +32,7 @@ _NOTATIONS: tuple[tuple[str, Callable[[str], object]], ...] = (
     ("number", lambda text: values.parse_number(text) is not None),
     ("number", _build_number_matcher(",", r"\.")),
     ("number", _build_number_matcher(r"[.\s']", ",")),
-    ("date", lambda text: values.parse_date(text, timezone.utc)),
+    ("date", lambda text: values.parse_date(text, UTC)),
     *(
         ("date", _build_date_matcher(layout))
         for layout in ("%d.%m.%Y", "%d/%m/%Y", "%m/%d/%Y", "%d-%m-%Y", "%Y/%m/%d")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from contextlib import suppress
-from datetime import date, datetime, timedelta, timezone, tzinfo
+from datetime import UTC, date, datetime, timedelta, tzinfo
 from decimal import Decimal
 from typing import Any
 
@@ -17,7 +17,7 @@ from airflow_handoff.hitl.presentation.text import build_natural_sort_key
 
 _ISO_DATE = re.compile(r"\d{4}-\d\d-\d\d")
 _DATETIME = TypeAdapter(datetime)
-_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 def is_empty(value: object) -> bool:
@@ -68,7 +68,7 @@ def build_sort_key(value: object) -> tuple[Any, ...]:
 
 def _measure_instant(text: str) -> timedelta:
     instant = _DATETIME.validate_python(text)
-    return instant.replace(tzinfo=instant.tzinfo or timezone.utc) - _EPOCH
+    return instant.replace(tzinfo=instant.tzinfo or UTC) - _EPOCH
 
 
 def _measure_time_of_day(text: str) -> timedelta:

@@ -14,7 +14,7 @@ import logging
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from starlette.concurrency import run_in_threadpool
@@ -233,7 +233,7 @@ class AnswerService:
         return validated
 
     def _compute_resume_wait(self, request: StoredRequest) -> float:
-        return request.compute_resume_wait(datetime.now(timezone.utc), self.resume_delay)
+        return request.compute_resume_wait(datetime.now(UTC), self.resume_delay)
 
     def _write_batch(
         self, submissions: Sequence[tuple[StoredRequest, Submission]]
@@ -353,7 +353,7 @@ class AnswerService:
         """
         if isinstance(user, SignedUser) or self._compute_resume_wait(request):
             return False
-        if not request.can_refresh_assignees(datetime.now(timezone.utc)):
+        if not request.can_refresh_assignees(datetime.now(UTC)):
             return False
         event = {
             "error": "Resolving the assignees again.",
@@ -448,7 +448,7 @@ def resume_without_answer(ti_id: str, event: Mapping[str, Any]) -> bool:
         request = StoredRequest.from_record_ignoring_errors(record)
         if request.status is not RequestStatus.OPEN or request.state is None:
             break
-        wait_seconds = request.compute_resume_wait(datetime.now(timezone.utc), delay)
+        wait_seconds = request.compute_resume_wait(datetime.now(UTC), delay)
         if not wait_seconds:
             return answers.resume_with_event(record, event, RESUMABLE_TRIGGERS)
         time.sleep(wait_seconds + 0.02)

@@ -12,7 +12,7 @@ import hashlib
 import json
 import time
 from dataclasses import dataclass, replace
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
 from fastapi import Request
@@ -162,7 +162,7 @@ async def _authenticate_and_parse(request: Request, address: Address) -> tuple[I
         sender,
         idempotency=_compute_sha256(unique_key.encode())[:32],
         digest=_compute_sha256(body),
-        received_at=datetime.now(timezone.utc),
+        received_at=datetime.now(UTC),
         keyed_by_signature=not idempotency_key,
         user=user,
     )

@@ -6,7 +6,7 @@ import contextlib
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
 from pydantic_core import to_jsonable_python
@@ -65,7 +65,7 @@ def _describe_progress(request: StoredRequest, decision: Decision | None) -> str
     """
     if request.state is None or not isinstance(decision, Counted) or isinstance(decision, Revised):
         return None
-    state = apply_decision(request.state, decision, datetime.now(timezone.utc))
+    state = apply_decision(request.state, decision, datetime.now(UTC))
     vote_progress = compute_progress(state, secret_fields=())  # A voter has seen the real form values.
     if vote_progress is None:
         return None

@@ -8,7 +8,7 @@ import hmac
 import json
 import logging
 from dataclasses import replace
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from airflow.configuration import conf
@@ -132,7 +132,7 @@ class QueuePlace:
     def _write_ticket(self, request: StoredRequest, lifetime: float) -> None:
         now = tickets.read_database_time()
         arrived_at = self.submission.arrived_at
-        waited_seconds = (datetime.now(timezone.utc) - arrived_at).total_seconds()
+        waited_seconds = (datetime.now(UTC) - arrived_at).total_seconds()
         ticket = self.ticket or Ticket(
             now - waited_seconds, self._ticket_key, arrived_at, request.question_number, request.digest
         )
@@ -166,7 +166,7 @@ def _repeats_vote(access: Access, submission: Submission) -> bool:
     )
     if isinstance(answer, Refused):
         return False
-    decision = evaluate_event(state, answer, datetime.now(timezone.utc), admitted=True)
+    decision = evaluate_event(state, answer, datetime.now(UTC), admitted=True)
     return isinstance(decision, Refused) and decision.cause == "voted"
 
 

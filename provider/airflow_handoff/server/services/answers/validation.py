@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
@@ -65,7 +65,7 @@ class Submission:
     channel: str
     expected: ShownQuestion = field(default_factory=ShownQuestion)
     receipt: entries.Callback | None = None
-    arrived_at: datetime = field(default_factory=lambda: datetime.now(timezone.utc))
+    arrived_at: datetime = field(default_factory=lambda: datetime.now(UTC))
     attachment_check: AttachmentCheck = field(default_factory=AttachmentCheck, compare=False, repr=False)
 
     def identify_respondent(self, request: StoredRequest) -> Respondent:
@@ -119,7 +119,7 @@ def evaluate_answer(access: Access, submission: Submission) -> Decision | None:
         _validate_against_row(request, submission)
         return None
     state = request.state
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     answer = submission.build_answer(request)
     submission.attachment_check.require_attachments(request.record, state, answer)
     checked_answer = tables.validate_corrections(request.record, state, answer)
@@ -241,9 +241,7 @@ def require_pending(request: StoredRequest) -> None:
     row = request.record.row
     if status in (RequestStatus.ANSWERED, RequestStatus.OVER) and row is not None and row.responded_at:
         answered_by = (row.responded_by or {}).get("name") or "the system"
-        answered_at = (
-            row.responded_at.astimezone(timezone.utc).isoformat(timespec="seconds").replace("+00:00", "Z")
-        )
+        answered_at = row.responded_at.astimezone(UTC).isoformat(timespec="seconds").replace("+00:00", "Z")
         message = f"This request has already been answered by {answered_by} at {answered_at}."
         raise ApiError(409, message, code="answered", answered_by=answered_by, answered_at=answered_at)
     if status is RequestStatus.OVER:
@@ -369,7 +367,7 @@ def find_restriction(request: StoredRequest, viewer: Viewer) -> Restriction:
 
 
 def _explain_access(request: StoredRequest, access: Access, viewer: Viewer) -> Restriction:
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     state = request.state
     denial = access.denial
     closed_options = access.closed_options
@@ -406,7 +404,7 @@ def _describe_earlier_vote(access: Access, closed_options: tuple[str, ...]) -> R
             )
     if not vote_description:
         voter = delegator or access.respondent
-        limit = explain_unneeded_approval(state, voter, datetime.now(timezone.utc)) if state else ""
+        limit = explain_unneeded_approval(state, voter, datetime.now(UTC)) if state else ""
         return Restriction(limit, on_behalf_of=delegator.name if delegator else "")
     text = capitalize_you(vote_description)
     if state is not None and find_early_vote(state, access.respondent):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from starlette.concurrency import run_in_threadpool
@@ -52,7 +52,7 @@ async def withdraw_request(
     :param ti_id: The attempt whose request the caller saw.
     :param note: A note for the audit log.
     """
-    arrived_at = datetime.now(timezone.utc)
+    arrived_at = datetime.now(UTC)
     if not await run_in_threadpool(may_withdraw, request, user):
         requester_name = request.record.started_by or "unknown"
         raise ApiError(
@@ -115,9 +115,7 @@ def _has_notified(request: StoredRequest) -> bool:
 
 def _can_resume(request: StoredRequest) -> bool:
     resume_delay = AnswerService.from_settings().resume_delay
-    return request.accepts_answer and not request.compute_resume_wait(
-        datetime.now(timezone.utc), resume_delay
-    )
+    return request.accepts_answer and not request.compute_resume_wait(datetime.now(UTC), resume_delay)
 
 
 async def _close_request(request: StoredRequest, note: str, username: str, airflow: AirflowClient) -> None:

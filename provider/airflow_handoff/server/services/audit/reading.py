@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import re
 from collections.abc import Container, Iterable, Sequence
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, TypedDict
 
 from pydantic import BaseModel, Field, field_validator
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 ANSWER = keys.Event.ANSWER
 _OUTCOME = keys.Event.OUTCOME
-_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND = timedelta(microseconds=1)
 _NO_ANSWER = entries.Answer()
 
@@ -294,9 +294,9 @@ def _convert_to_utc(timestamp: datetime | None, name: str) -> datetime | None:
     if timestamp is None:
         return None
     if timestamp.tzinfo is None:
-        timestamp = timestamp.replace(tzinfo=timezone.utc)
+        timestamp = timestamp.replace(tzinfo=UTC)
     try:
-        timestamp = timestamp.astimezone(timezone.utc)
+        timestamp = timestamp.astimezone(UTC)
     except OverflowError:
         raise ApiError(400, f"{name} is out of range.") from None
     return max(timestamp, _EPOCH)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from pydantic_core import to_jsonable_python
@@ -174,7 +174,7 @@ def _find_delegator(
         return decision.vote.on_behalf_of
     if state is None:
         return None
-    user_eligibility = evaluate_eligibility(state, user, datetime.now(timezone.utc), admitted=True)
+    user_eligibility = evaluate_eligibility(state, user, datetime.now(UTC), admitted=True)
     if isinstance(user_eligibility, Eligible):
         return user_eligibility.on_behalf_of
     return None

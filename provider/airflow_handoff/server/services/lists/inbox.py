@@ -6,7 +6,7 @@ import dataclasses
 import json
 import time
 from collections.abc import Iterable, Iterator, Sequence
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from itertools import islice, tee
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
@@ -166,7 +166,7 @@ def _iter_awaiting_keys(
     def includes_user(users: Iterable[Respondent]) -> bool:
         return any(name.lower() in names for user in users for name in (user.id, user.name))
 
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     assignee_lists = {key.assignees for key in keys}
     candidates = {text for text in assignee_lists if includes_user(_parse_assignees(text))}
     candidate_keys = (key for key in keys if key.assignees in candidates)

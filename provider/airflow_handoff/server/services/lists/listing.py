@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from itertools import islice
 from typing import TYPE_CHECKING, Any, cast
 from uuid import UUID
@@ -70,7 +70,7 @@ _LIST_FILTERS = ("state", "responded_by_user_id", "responded_by_user_name", "ord
 _MAX_DIGITS = 9
 #: Each batch takes a query, and is held in memory.
 _DESCRIBED_AT_ONCE = 200
-_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND = timedelta(microseconds=1)
 
 
@@ -244,7 +244,7 @@ class _Lookups:
 
     def load_assignees(self, requests: Iterable[StoredRequest]) -> None:
         """Look up the accounts of the assignees of all these requests together."""
-        now = datetime.now(timezone.utc)
+        now = datetime.now(UTC)
         users = {user for request in requests for user in request.list_current_assignees(now)}
         self.availability.load_accounts(users)
         self._load_users(users)
@@ -410,7 +410,7 @@ def _build_handoff_fields(request: StoredRequest, lookups: _Lookups) -> dict[str
 
 def _build_facts(state: RequestState, access: Access, lookups: _Lookups) -> HandoffFacts:
     """Build the ``handoff`` field of a request."""
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     assignees = list_assignees_and_delegates(state, now)
     vote_progress = compute_progress(state, now, secret_fields=())  # The API serves the real form values.
     suspended_at = access.request.record.updated_at

@@ -6,7 +6,7 @@ Two approvals are the same if they have the same task, map index and rendered ap
 from __future__ import annotations
 
 import threading
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import NamedTuple
 
 from airflow_handoff._store import other_runs
@@ -85,7 +85,7 @@ def resume_older_requests(record: RequestRecord, approval_key: str) -> None:
         if not (_has_approval_key(request, approval_key) and policy and policy.supersede):
             continue
         resume_delay = AnswerService.from_settings().resume_delay
-        if request.compute_resume_wait(datetime.now(timezone.utc), resume_delay) > 0:
+        if request.compute_resume_wait(datetime.now(UTC), resume_delay) > 0:
             # The worker's call would time out during the resume delay.
             threading.Thread(
                 target=resume_without_answer, args=(request.record.ti_id, event), daemon=True

@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Iterable
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from airflow_handoff._airflow import accounts, apiserver
@@ -58,7 +58,7 @@ class Access:
         state = self.request.state
         if state is None:
             return False
-        state = release_early_vote(state, self.respondent, datetime.now(timezone.utc))
+        state = release_early_vote(state, self.respondent, datetime.now(UTC))
         return bool(state.find_vote(self.respondent) or state.find_vote(self.on_behalf_of or self.respondent))
 
     @property
@@ -103,7 +103,7 @@ class Viewer:
             request, self.user, delegations, identifies_requester=self._identifies_requesters
         )
         state = request.state
-        now = datetime.now(timezone.utc)
+        now = datetime.now(UTC)
         assignees = list_assignees_and_delegates(state, now) if state else ()
         approver, is_admitted = self.check_assignment(assignees)
         if denial := self.find_dag_denial(request.record.dag_id):

@@ -9,7 +9,7 @@ from __future__ import annotations
 import logging
 import time
 from collections.abc import Callable, Sequence
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
 
 from airflow_handoff._airflow import accounts, apiserver
@@ -53,7 +53,7 @@ def list_delegations() -> list[DelegationGrant]:
 
 
 def _parse_unexpired(variable_value: str | None) -> list[DelegationGrant]:
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     return [
         grant
         for grant in drop_delegations_of_deleted_accounts(delegation.parse_delegations(variable_value))
@@ -71,7 +71,7 @@ def create_delegation(
     :param start: Defaults to now.
     :returns: The delegation, and its effect on the pending requests.
     """
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     approver = to_respondent(user)
     delegator, delegator_id = _resolve_delegator(user, delegator)
     receiver = identity.normalize_username(receiver)
@@ -143,12 +143,12 @@ def _replaces_grant(new: DelegationGrant, old: DelegationGrant, now: datetime) -
 
 
 def _assume_utc(timestamp: datetime) -> datetime:
-    return timestamp.replace(tzinfo=timestamp.tzinfo or timezone.utc)
+    return timestamp.replace(tzinfo=timestamp.tzinfo or UTC)
 
 
 def _notify_delegate(new_delegation: DelegationGrant, updated_records: Sequence[RequestRecord]) -> None:
     """Send one notification for all pending requests: that of the most urgent one, which counts the rest."""
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     receiver = Respondent.from_value(new_delegation.receiver)
     pending_requests = []
     for request in map(StoredRequest.from_record_ignoring_errors, updated_records):
@@ -181,7 +181,7 @@ def _notify_delegate(new_delegation: DelegationGrant, updated_records: Sequence[
 def list_user_delegations(user: BaseUser) -> tuple[list[DelegationGrant], list[DelegationGrant]]:
     """Return the current and scheduled delegations from *user* and those to them, earliest first."""
     approver = to_respondent(user)
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     delegations = sorted(list_delegations(), key=lambda grant: (grant.start or now, grant.until))
     outgoing = [grant for grant in delegations if grant.delegator in approver.known_by]
     incoming = [grant for grant in delegations if grant.receiver in approver.known_by]
@@ -207,7 +207,7 @@ def end_delegation(
             raise ApiError(404, f"There is no delegation from {delegator} to {receiver}.")
         return retained
 
-    details = entries.Delegation(delegator=delegator, receiver=receiver, ended=datetime.now(timezone.utc))
+    details = entries.Delegation(delegator=delegator, receiver=receiver, ended=datetime.now(UTC))
     return len(_update_delegations(to_respondent(user), remove_delegation, details))
 
 
@@ -268,7 +268,7 @@ def _update_delegations(
     )
     names = {name for grant in affected for name in grant.delegator_names}
     # A running task may have read the Variable just before the change, so let it suspend first.
-    changed_at = datetime.now(timezone.utc)
+    changed_at = datetime.now(UTC)
     while True:
         running_records = answers.iter_pending_requests(names, running=True)
         if not any(_is_suspending(record, changed_at) for record in running_records):
@@ -286,9 +286,7 @@ def _is_suspending(record: RequestRecord, changed_at: datetime) -> bool:
     """Return whether a task started shortly before a change. One that runs for longer is not waited for."""
     if record.row is None or record.row.responded_at or record.queued_at is None:
         return False
-    return (
-        datetime.now(timezone.utc) - timedelta(seconds=RUNNING_WAIT_SECONDS) < record.queued_at <= changed_at
-    )
+    return datetime.now(UTC) - timedelta(seconds=RUNNING_WAIT_SECONDS) < record.queued_at <= changed_at
 
 
 def _update_request(record: RequestRecord, active_delegations: list[DelegationGrant], username: str) -> bool:
@@ -296,9 +294,7 @@ def _update_request(record: RequestRecord, active_delegations: list[DelegationGr
     state = StoredRequest.from_record_ignoring_errors(record).state
     if state is None:
         return False
-    applicable_delegations = delegation.select_for_request(
-        active_delegations, state, datetime.now(timezone.utc)
-    )
+    applicable_delegations = delegation.select_for_request(active_delegations, state, datetime.now(UTC))
     users = [
         assignee.model_dump()
         for assignee in list_assignees_and_delegates(

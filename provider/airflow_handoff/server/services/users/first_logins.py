@@ -9,7 +9,7 @@ from __future__ import annotations
 import functools
 import logging
 from collections.abc import Collection, Mapping
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Literal
 
 from pydantic import BaseModel, ValidationError
@@ -71,7 +71,7 @@ def _record_deleted_account(names: list[str]) -> None:
         holders = _parse_holders(text)
         for name in names:
             if name.lower() in holders.names:
-                holders.names[name.lower()] = Holder(since=datetime.now(timezone.utc), account=None)
+                holders.names[name.lower()] = Holder(since=datetime.now(UTC), account=None)
         return holders.model_dump_json()
 
     try:
@@ -136,10 +136,10 @@ def _update_holders(
 
 def _compute_holder(previous_holder: Holder | None, creation: accounts.AccountCreation | None) -> Holder:
     account = None if creation is None else f"{creation.id} {creation.created_on}"
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     if previous_holder is None and accounts.has_self_registration():
         # The links and delegations of earlier releases, which recorded nothing, must stay valid.
-        return Holder(since=datetime.fromtimestamp(0, timezone.utc), account=account)
+        return Holder(since=datetime.fromtimestamp(0, UTC), account=account)
     if previous_holder is None:
         return Holder(since=now - _CLOCK_TOLERANCE, account=account)
     if previous_holder.account in (None, account):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from airflow_handoff._schema import entries
@@ -22,7 +22,7 @@ def revoke_links(user: BaseUser, approver: str) -> tuple[datetime, int]:
     :returns: The revocation time, and the number of pending requests with signed links assigned to the user.
     """
     caller = to_respondent(user)
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     require_self_or_variable_editor(user, approver, revocations.VARIABLE, f"revoke the links of {approver}")
     entry = audit_log.build_entry(
         entries.LinksRevoked(person=approver, ended=now), about=None, owner=caller.name

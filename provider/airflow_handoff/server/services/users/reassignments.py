@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from airflow_handoff._airflow import apiserver
@@ -109,7 +109,7 @@ def reassign_request(
         reassignment = Delegation(delegator=assignee.id, receiver=receiver, until=delegation.NO_EXPIRY)
         reassignments += (reassignment,)
     users = list_assignees_and_delegates(
-        state.model_copy(update={"reassignments": reassignments}), datetime.now(timezone.utc)
+        state.model_copy(update={"reassignments": reassignments}), datetime.now(UTC)
     )
     kwargs = RequestState.amend_kwargs(record.next_kwargs, reassignments=reassignments)
     detail = f"{new_assignee.name} for {assignee.name}, reassigned by {caller.name}"

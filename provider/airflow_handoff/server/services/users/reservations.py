@@ -8,7 +8,7 @@ from __future__ import annotations
 import hmac
 import json
 from collections.abc import Sequence
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from airflow_handoff._store.reservations import (
@@ -141,7 +141,7 @@ class Reviewer:
         state = access.request.state
         if state is None or state.policy is None:
             return []
-        delegators = list_group_delegators(state, access.respondent, datetime.now(timezone.utc))
+        delegators = list_group_delegators(state, access.respondent, datetime.now(UTC))
         users = (access.respondent, *delegators)
         groups = state.policy.groups
         return [group.name for group in groups if any(user.is_one_of(group.people) for user in users)]
@@ -149,7 +149,7 @@ class Reviewer:
     def _add_reservation(self, reservations: Reservations, places: _Places) -> Reservations:
         if self._pseudonym in self._select_holders(reservations, places):
             return reservations
-        reservation = Reservation(places.pseudonym, datetime.now(timezone.utc) + LIFETIME)
+        reservation = Reservation(places.pseudonym, datetime.now(UTC) + LIFETIME)
         return {**reservations, self._pseudonym: reservation}
 
     def _remove_reservation(self, reservations: Reservations) -> Reservations:
@@ -206,4 +206,4 @@ def _is_cut_short(reservation: Reservation, deadline: datetime | None) -> bool:
     if deadline is None:
         return False
     start = _get_start(reservation)
-    return datetime.now(timezone.utc) >= start + (deadline - start) / 2
+    return datetime.now(UTC) >= start + (deadline - start) / 2

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow import accounts, apiserver
@@ -128,7 +128,7 @@ def refresh_delegations_and_requester(
     if state.question.assigned_users:
         if delegations is None:
             delegations = read_delegations()
-        active = delegation.select_for_request(delegations, state, datetime.now(timezone.utc))
+        active = delegation.select_for_request(delegations, state, datetime.now(UTC))
         if active != state.delegations:
             state = state.model_copy(update={"delegations": active})
     if state.policy is not None and identifies_requester:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import enum
 import json
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from html.parser import HTMLParser
 from typing import Any, Literal
@@ -164,7 +164,7 @@ def test_untouched_form_returns_the_same_value(model: Any, as_dict: bool, locale
         approval_key="k", kind="approval", question=question, policy=Rules(required_approvals=2)
     )
     answer = Answer(chosen_options=("Approve",), params_input=values, respondent="ada")
-    decision = evaluate_event(state, answer, datetime.now(timezone.utc))
+    decision = evaluate_event(state, answer, datetime.now(UTC))
     assert type(decision) is Counted
     assert repr(corrections.apply_corrections(result, decision.vote.params_input, list(fields))) == repr(
         result

@@ -5,7 +5,7 @@ from __future__ import annotations
 import html
 import re
 from collections import Counter
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 from urllib.parse import parse_qs, urlencode, urlsplit
 
@@ -50,7 +50,7 @@ def token_of(ti_id: str, digest: str, **changed: Any) -> str:
         "ti_id": ti_id,
         "digest": digest,
         "user": MONA,
-        "expires_at": datetime.now(timezone.utc) + timedelta(hours=1),
+        "expires_at": datetime.now(UTC) + timedelta(hours=1),
         **changed,
     }
     return LinkKeys.parse(KEY).sign_claim(LinkClaim(**facts))
@@ -297,7 +297,7 @@ async def test_a_link_is_answered_without_a_login_once(api: Api, dag_id: str) ->
 async def test_invalid_links_have_no_effect(api: Api, dag_id: str) -> None:
     """Covers forged, altered, swapped, expired and outdated links."""
     ti_id, digest = linked(dag_id)
-    over = datetime.now(timezone.utc) - timedelta(seconds=1)
+    over = datetime.now(UTC) - timedelta(seconds=1)
     other = rows.add_task(dag_id, "run", "other", asked=rows.build_question(), signed_links=True)
     good, another = token_of(ti_id, digest), token_of(other, digest)
     dead = [token_of(ti_id, digest, expires_at=over), token_of(ti_id, "0" * 64)]
@@ -335,7 +335,7 @@ async def test_a_link_shows_nothing_that_was_asked_later(api: Api, dag_id: str) 
 async def test_late_answer_is_reported(api: Api, dag_id: str) -> None:
     """An expired link shows the outcome but cannot answer."""
     ti_id, digest = linked(dag_id)
-    past = datetime.now(timezone.utc) - timedelta(seconds=1)
+    past = datetime.now(UTC) - timedelta(seconds=1)
     token = token_of(ti_id, digest, expires_at=past)
 
     async def shown() -> str:
@@ -400,7 +400,7 @@ async def test_outdated_links_have_no_effect(api: Api, dag_id: str) -> None:
     ti_id, digest = linked(dag_id)
     rows.add_task(dag_id, "run", "closed")
     genuine = form_of(await api.call("GET", f"/handoff/link?token={token_of(ti_id, digest)}", user=None))
-    past = datetime.now(timezone.utc) - timedelta(seconds=1)
+    past = datetime.now(UTC) - timedelta(seconds=1)
     no_links = str(rows.read_task(dag_id, "run", "closed")[1].ti_id)  # type: ignore[union-attr]
     dead = {
         token_of(ti_id, digest, expires_at=past): 410,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import csv
 import io
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 
 import pytest
 from tests.unit.server.pages.table.invoice_pages import (
@@ -111,7 +111,7 @@ def test_a_date_is_searched_as_the_page_prints_it(open_request):
 
 
 def test_an_instant_has_the_date_of_the_users_time_zone(open_request):
-    rows = [{"id": hour, "at": datetime(2027, 1, 4, hour, tzinfo=timezone.utc)} for hour in (1, 23)]
+    rows = [{"id": hour, "at": datetime(2027, 1, 4, hour, tzinfo=UTC)} for hour in (1, 23)]
     journey = open_request(rows, row_key="id")
     zone = {"cookie": "handoff-zone=Asia/Tokyo"}
     assert read_column(open_in_language(journey, "en", **zone).filter("At", "2027-01-05"), "Id") == ["23"]
