@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import airflow_handoff
-from airflow_handoff.sdk_path import python_sdk_path
+from airflow_handoff._utils.sdk_path import python_sdk_path
 
 # autodoc imports the Python SDK.
 sys.path.insert(0, str(python_sdk_path()))

@@ -38,7 +38,12 @@ PRIVATE = (
 VERSION_ADVICE = "Airflow versions are known in airflow_handoff.compat only: export a capability there"
 PATH_ADVICE = "private Airflow path: reach it through airflow_handoff.compat"
 #: The rules that do not apply in a subpackage.
-EXEMPT = {"compat": (VERSION_ADVICE, PATH_ADVICE), "_airflow": (PATH_ADVICE,), "_store": (PATH_ADVICE,)}
+EXEMPT = {
+    "compat": (VERSION_ADVICE, PATH_ADVICE),
+    "_airflow": (PATH_ADVICE,),
+    "_supervisor": (PATH_ADVICE,),
+    "_store": (PATH_ADVICE,),
+}
 _DISTRIBUTION = re.compile(r"apache-airflow(-core|-task-sdk)?")
 _IMPORTERS = frozenset({"import_module", "__import__", "find_spec", "import_string"})
 _READERS = frozenset({"version", "distribution", "metadata", "get_distribution"})

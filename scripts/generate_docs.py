@@ -70,11 +70,11 @@ def render_patches_table(reach: str) -> str:
 
 def render_findings() -> str:
     """Return a section for each finding of ``handoff check``."""
-    from airflow_handoff._lint.checks import CHECKS
+    from airflow_handoff._checks.checks import CHECKS
 
     sections = []
     for check in sorted(CHECKS, key=lambda check: check.name):
-        function = check.check_request or check.check_dag or check.find_slips
+        function = check.check_request or check.check_dag or check.find_errors
         description = " ".join(str(function.__doc__).replace("``", "`").split())
         logged = " The task's log reports it too." if check.check_request else ""
         sections.append(f"## {check.name}\n\n{description}{logged}\n\n**Remedy:** {check.remedy}\n")

@@ -56,10 +56,10 @@ VERSIONED_PATHS = (
     "tests/model/test_woken_tasks.py",
     "tests/unit/coordinators/",
     "tests/unit/guards/",
-    "tests/unit/lint/",
+    "tests/unit/checks/",
     "tests/unit/operators/",
     "tests/unit/server/",
-    "tests/unit/test_doctor.py",
+    "tests/unit/doctor/test_doctor.py",
     "tests/unit/triggers/",
 )
 #: The tests of SQL that differs between databases: locks, clocks, searches and size limits.

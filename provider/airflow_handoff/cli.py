@@ -12,8 +12,8 @@ from typing import Any
 
 import click
 
+from airflow_handoff._utils.output import ErrorHandlingGroup
 from airflow_handoff.exceptions import EnvironmentUnfit
-from airflow_handoff.output import ErrorHandlingGroup
 
 #: The module, attribute and summary of each command.
 COMMANDS: Mapping[str, tuple[str, str, str]] = {

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from airflow.sdk import dag, task
 
-from airflow_handoff._airflow.supervisor.config import read_newest_schema_version
+from airflow_handoff._supervisor.config import read_newest_schema_version
 from airflow_handoff.coordinators.arguments import SCHEMA_WITH_ARGUMENTS
 from airflow_handoff.operators.runtime import ExternalRuntimeOperator
 from airflow_handoff.testing.human import Human

@@ -43,7 +43,7 @@ def test_dag_checks_that_the_api_server_reads_what_a_worker_writes(airflow, monk
     monkeypatch.setattr(examination, "run_all_checks", lambda progress: [])
     if not is_shared:
         monkeypatch.setattr("airflow_handoff._store.objects.read_object", lambda *_: None)
-        monkeypatch.setattr("airflow_handoff._request.file_checks._ATTEMPTS", 1)
+        monkeypatch.setattr("airflow_handoff._request.files.file_checks._ATTEMPTS", 1)
     run = Payments(airflow, task(check_worker))
     assert run.state("check_worker") == ("success" if is_shared else "failed")
 

@@ -13,7 +13,7 @@ from sqlalchemy import delete, select
 from tests.model.exports import export_sheets, read_released_rows
 from tests.model.reviews import Review
 
-from airflow_handoff._request import uploads
+from airflow_handoff._request.files import uploads
 from airflow_handoff.decorators import Question
 
 XCOM = getattr(xcom, "XComModelV2", xcom.XComModel)

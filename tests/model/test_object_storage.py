@@ -18,7 +18,7 @@ from dev.payments import Payments, pay
 from sqlalchemy import delete, select
 from tests.model.reviews import Review, link
 
-from airflow_handoff._request import file_checks
+from airflow_handoff._request.files import file_checks
 from airflow_handoff._store import objects
 from airflow_handoff.decorators import Question, ask
 from airflow_handoff.operators.hitl import HITLOperator

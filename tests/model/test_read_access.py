@@ -17,7 +17,7 @@ from tests.model.release import build_page_url, open_page
 from tests.model.roles import add_user
 from tests.unit.spreadsheets import read_sheets
 
-from airflow_handoff import workbook
+from airflow_handoff import _workbook
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import audit_log, records
 from airflow_handoff.decorators import Question
@@ -133,7 +133,7 @@ def url_values(airflow):
 
 def read_content(response):
     assert response.status_code < 500, response.text
-    if response.headers.get("content-type") == workbook.MEDIA_TYPE:
+    if response.headers.get("content-type") == _workbook.MEDIA_TYPE:
         return str(read_sheets(io.BytesIO(response.content)))
     return response.headers.get("location", "") + response.text
 

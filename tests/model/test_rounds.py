@@ -16,7 +16,7 @@ from tests.model.reviews import Review, link
 from tests.tiers import mark_full
 
 from airflow_handoff._airflow import plugin_calls
-from airflow_handoff._results.drafts import Draft
+from airflow_handoff._results.rounds.drafts import Draft
 from airflow_handoff._store import audit_log, records
 from airflow_handoff.decorators import Question
 from airflow_handoff.notifications.smtp import RequestMail

@@ -25,7 +25,7 @@ from tests.model.history_pages import open_request_page, read_list_rows
 from tests.model.reviews import Review
 from tests.tiers import list_seeds, mark_full
 
-from airflow_handoff._results import table_proposal
+from airflow_handoff._results.tables import table_proposal
 from airflow_handoff._store import audit_log
 from airflow_handoff.compat.versions import get_airflow_version
 from airflow_handoff.decorators import Question, ask

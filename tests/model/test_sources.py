@@ -10,7 +10,7 @@ from airflow.sdk import ObjectStoragePath, task
 from dev.payments import Payments, invoices, pay
 from tests.model.test_rounds import Rounds
 
-from airflow_handoff._results.revisions import ResultReviser
+from airflow_handoff._results.rounds.revisions import ResultReviser
 from airflow_handoff.decorators import Question
 from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.operators.hitl import ApprovalOperator

@@ -16,7 +16,7 @@ from airflow.utils.session import create_session
 from dev.payments import Payments, add_step, invoices, pay, review
 from sqlalchemy import delete, func, select, table
 
-from airflow_handoff._request import skipping
+from airflow_handoff._request.downstream import skipping
 from airflow_handoff.compat.versions import HAS_GROUP_SKIP_BY_INDEX, HAS_REGIONS
 from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalSummaryOperator, HITLOperator
 from airflow_handoff.server.services.tasks import graphs

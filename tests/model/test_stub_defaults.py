@@ -11,7 +11,7 @@ from airflow.api_fastapi.execution_api.app import _jwt_generator
 from airflow.models import TaskInstance
 from airflow.utils.session import create_session
 
-from airflow_handoff._airflow.supervisor.limits import read_task_options
+from airflow_handoff._supervisor.limits import read_task_options
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 
 pytestmark = [

@@ -13,7 +13,7 @@ from airflow.utils.session import create_session
 from dev.payments import Payments, pay
 from sqlalchemy import delete
 
-from airflow_handoff._airflow.supervisor.limits import read_task_options
+from airflow_handoff._supervisor.limits import read_task_options
 from airflow_handoff.operators.hitl import ApprovalOperator
 
 

@@ -13,7 +13,7 @@ from pydantic import BaseModel, Field, field_validator
 from tests.model.reviews import link
 from tests.model.uploading import BYTES, Store, Uploading, submit
 
-from airflow_handoff._request import file_checks
+from airflow_handoff._request.files import file_checks
 from airflow_handoff._store.objects import TEST_STORE_VARIABLE
 from airflow_handoff.decorators import ask
 from airflow_handoff.files import FileUnreadable, UploadedFile

@@ -21,7 +21,7 @@ import uvicorn
 from dev import rows
 from dev.processes import find_free_port
 
-from airflow_handoff._request.arguments import build_form_fields
+from airflow_handoff._request.parsing.arguments import build_form_fields
 from airflow_handoff._results.corrections import build_correction_params
 from airflow_handoff.hitl.delivery.token import LinkClaim, LinkKeys
 from airflow_handoff.hitl.fields import CANONICAL

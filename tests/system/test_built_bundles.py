@@ -9,7 +9,7 @@ import subprocess
 import pytest
 from dev.stack import NEWEST, Stack
 
-from airflow_handoff._platforms import get_host_platform
+from airflow_handoff._utils.platforms import get_host_platform
 from tests.system.coordinator_settings import CACHE, SOURCES
 from tests.system.languages import build_java
 

@@ -14,7 +14,7 @@ import psutil
 import pytest
 import structlog
 
-from airflow_handoff.process import Phase
+from airflow_handoff._process import Phase
 from tests.unit.coordinators.conftest import Stage
 
 #: Inputs in process; one in a thousand more goes through a real program.
@@ -188,7 +188,7 @@ def drop(*_: Any) -> Any:
 
 def test_no_input_harms_the_supervisor(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each complete request has its reply, each violation ends the program once, and nothing is raised."""
-    from airflow_handoff._airflow.supervisor import task
+    from airflow_handoff._supervisor import task
     from airflow_handoff.coordinators import run
 
     quiet = structlog.wrap_logger(structlog.ReturnLogger(), processors=[drop])

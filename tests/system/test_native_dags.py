@@ -15,7 +15,7 @@ import pytest
 from dev.bundles import pack_program
 from dev.receivers import run_mail_server
 
-from airflow_handoff.sdk_path import python_sdk_path
+from airflow_handoff._utils.sdk_path import python_sdk_path
 from tests.system.conftest import Run
 from tests.system.coordinator_settings import CACHE, PROGRAMS, SDKS
 from tests.system.email_answers import approve_by_email

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from typing import Literal
 
 from airflow_handoff._airflow.routes import DAG, REQUEST, RUN, TASK
-from airflow_handoff._airflow.supervisor.native import needs_parser_fallback
-from airflow_handoff._airflow.supervisor.probe import STATE_BACKEND_API, SUPERVISOR_API, XCOM_BACKEND_API
+from airflow_handoff._supervisor.native import needs_parser_fallback
+from airflow_handoff._supervisor.probe import STATE_BACKEND_API, SUPERVISOR_API, XCOM_BACKEND_API
 from airflow_handoff.compat.versions import (
     HAS_COORDINATORS,
     HAS_NATIVE_DAGS,
@@ -114,7 +114,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         ),
         Patch(
             "stale-skips",
-            ("_store.stale_skips", "_store.task_changes"),
+            ("_store.task_changes",),
             "Looks up Handoff's records of cleared mapped task instances. If one has a record, its XCom "
             "`skipmixin_key` is deleted. Controlled by `[handoff] guards`.",
             "Lets the work of a rejected item run after it is cleared and approved.",
@@ -312,7 +312,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
     "Dag processor and workers": (
         Patch(
             "supervisor",
-            ("_airflow.supervisor.task", "_airflow.supervisor.logs"),
+            ("_supervisor.task", "_supervisor.logs"),
             "Subclasses the private `ActivitySubprocess`.",
             "Implements the coordinators.",
             versions="3.3+",
@@ -321,7 +321,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         ),
         Patch(
             "xcom-backend",
-            ("_airflow.supervisor.backend_process", "_airflow.supervisor.xcom_calls"),
+            ("_supervisor.backend_process", "_supervisor.xcom_calls"),
             "Replaces the supervisor channel and the deserializer's class lookup in a separate process.",
             "Runs XCom and state store backends for non-Python tasks, without the classes of the Dag file.",
             versions="3.3+",
@@ -340,7 +340,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         ),
         Patch(
             "parser-fallback",
-            ("_airflow.supervisor.native",),
+            ("_supervisor.native",),
             "Wraps a `CoordinatorManager` method if there are several coordinators and a Dag bundle is "
             "missing from `[sdk] dag_bundle_to_coordinator`.",
             "Selects a coordinator to parse native Dags instead of reporting import errors.",
@@ -352,7 +352,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         ),
         Patch(
             "native-dags",
-            ("_native.coordinators", "_native.relay", "_airflow.supervisor.native"),
+            ("_native.coordinators", "_native.relay", "_supervisor.native"),
             "Relays the parse results of programs, and calls private methods of Airflow's Python and Java "
             "coordinators.",
             "Validates native Dags, runs their approvals, and builds the same classpath as Airflow.",
@@ -370,7 +370,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         ),
         Patch(
             "import-errors",
-            ("_airflow.supervisor.import_errors",),
+            ("_supervisor.import_errors",),
             "Wraps the Dag processor's cleanup of import errors if a Handoff coordinator is configured.",
             "Reports an invalid native Dag without deactivating the other Dags of its program.",
             versions="3.4+",
@@ -382,7 +382,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         ),
         Patch(
             "runtime-outcome",
-            ("_airflow.supervisor.bridge",),
+            ("_supervisor.bridge",),
             "Wraps `SUPERVISOR_COMMS` for the last message of a `@task.runtime` task.",
             "Reports the same outcome as a coordinator.",
             requires=("airflow.sdk.execution_time.comms:CommsDecoder.send(msg)",),

@@ -7,7 +7,7 @@ from typing import Any
 
 from airflow_handoff._arguments import effective, rendering
 from airflow_handoff._arguments.attributes import BaseHITLOperator
-from airflow_handoff._request.arguments import is_literal
+from airflow_handoff._request.parsing.arguments import is_literal
 from airflow_handoff.compat.structure import MappedOperator
 from airflow_handoff.hitl.policy_fields import USER_LISTS
 

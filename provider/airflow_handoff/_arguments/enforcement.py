@@ -9,10 +9,10 @@ from airflow_handoff._arguments import computed_users, effective, mapping, rende
 from airflow_handoff._arguments.attributes import BaseHITLOperator
 from airflow_handoff._arguments.effective import ENFORCED_ATTRIBUTE
 from airflow_handoff._request import policy as policies
+from airflow_handoff._utils.suggestions import format_suggestion
 from airflow_handoff.compat.structure import MappedOperator
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.policy_fields import FIELDS, ApprovalPolicy
-from airflow_handoff.suggestions import format_suggestion
 
 if TYPE_CHECKING:
     from airflow.sdk import BaseOperator, Context

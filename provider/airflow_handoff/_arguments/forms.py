@@ -7,7 +7,7 @@ from typing import Any
 
 from airflow.sdk import Param
 
-from airflow_handoff._request import arguments
+from airflow_handoff._request.parsing import arguments
 from airflow_handoff.compat.params import raise_invalid_value
 from airflow_handoff.compat.structure import ParamsDict
 from airflow_handoff.hitl.question_parts import COMMENT, FormField
@@ -27,7 +27,7 @@ def serialize_fields(form: Mapping[str, FormField]) -> dict[str, dict[str, Any]]
     """Return the fields as Airflow stores them in the HITL row."""
     if not form:
         return {}
-    from airflow_handoff._request.ui_schema import adapt_schema_for_airflow_ui
+    from airflow_handoff._request.parsing.ui_schema import adapt_schema_for_airflow_ui
 
     return {
         name: {

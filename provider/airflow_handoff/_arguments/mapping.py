@@ -17,8 +17,8 @@ from airflow_handoff._arguments.effective import (
     merge_default_args,
     read_arguments,
 )
-from airflow_handoff._request import arguments, literals
 from airflow_handoff._request import policy as policies
+from airflow_handoff._request.parsing import arguments, literals
 from airflow_handoff.compat.structure import MappedOperator
 from airflow_handoff.hitl.policy_fields import FIELDS
 

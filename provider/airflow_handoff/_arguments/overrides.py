@@ -1,7 +1,7 @@
 """Read what a subclass changes: ``params``, ``serialized_params``, and attributes named like arguments.
 
 The standard operators keep their form in ``params``. Handoff keeps only the defaults there; see
-:func:`airflow_handoff._request.arguments.build_default_params`.
+:func:`airflow_handoff._request.parsing.arguments.build_default_params`.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from airflow.sdk import Param, XComArg
 
 from airflow_handoff._arguments.effective import get_operator_class, read_arguments
-from airflow_handoff._request import arguments
+from airflow_handoff._request.parsing import arguments
 from airflow_handoff.compat.structure import ParamsDict
 from airflow_handoff.hitl.policy_fields import ApprovalPolicy, Group
 from airflow_handoff.hitl.question_parts import COMMENT, FormField, convert_schema_keys

@@ -16,8 +16,8 @@ from airflow_handoff._arguments.effective import (
     list_possible_values,
     read_arguments,
 )
-from airflow_handoff._request import dagchecks, dagwarnings
-from airflow_handoff._request.arguments import is_literal
+from airflow_handoff._request.parsing import dagchecks, dagwarnings
+from airflow_handoff._request.parsing.arguments import is_literal
 from airflow_handoff._request.policy import list_nested_values
 from airflow_handoff._schema import formats
 from airflow_handoff.compat.structure import MappedOperator, list_expand_inputs
@@ -58,7 +58,7 @@ def build_record(task: Operator) -> task_rules.TaskRules:
 
 def _find_senders(task: Operator, operator_args: Mapping[str, Any]) -> task_rules.Senders | None:
     """Return who may answer a callback, if its literal arguments settle that."""
-    from airflow_handoff._request import assignees
+    from airflow_handoff._request.approvers import assignees
 
     manual = operator_args["manual"]
     users = operator_args["assigned_users"]

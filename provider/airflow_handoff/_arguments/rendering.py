@@ -14,7 +14,7 @@ import jinja2
 from pydantic_core import to_jsonable_python
 
 from airflow_handoff._arguments.attributes import BaseHITLOperator
-from airflow_handoff._request import arguments
+from airflow_handoff._request.parsing import arguments
 from airflow_handoff.hitl.policy_fields import FIELDS, RESTRICTIONS
 
 if TYPE_CHECKING:

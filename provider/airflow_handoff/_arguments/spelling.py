@@ -7,7 +7,7 @@ import inspect
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 
-from airflow_handoff.suggestions import find_closest_match, format_suggestion
+from airflow_handoff._utils.suggestions import find_closest_match, format_suggestion
 
 
 @functools.lru_cache(maxsize=1024)

@@ -9,8 +9,8 @@ from typing import Any
 
 from airflow.sdk import Param, get_current_context
 
+from airflow_handoff._utils.suggestions import format_suggestion
 from airflow_handoff.operators.hitl import ApprovalOperator, EscalationStep, Group
-from airflow_handoff.suggestions import format_suggestion
 
 _DURATION_ARGUMENTS = ("response_timeout", "remind_after", "remind_every", "after")
 _NOTIFIERS = {

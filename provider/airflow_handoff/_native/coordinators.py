@@ -17,19 +17,19 @@ from typing import Any, NoReturn
 
 from airflow.sdk.coordinators import executable, java, node
 
-from airflow_handoff._airflow.supervisor import dagbundles, import_errors, native
-from airflow_handoff._airflow.supervisor.config import (
+from airflow_handoff._native.relay import Address, ParseRelay
+from airflow_handoff._process import build_allowed_environment
+from airflow_handoff._supervisor import dagbundles, import_errors, native
+from airflow_handoff._supervisor.config import (
     build_settings_environment,
     get_host_environment,
     read_newest_schema_version,
 )
-from airflow_handoff._airflow.supervisor.workload import Workload
-from airflow_handoff._native.relay import Address, ParseRelay
+from airflow_handoff._supervisor.workload import Workload
 from airflow_handoff.bundles import NATIVE_DAG_SCHEMA
 from airflow_handoff.coordinators import base
 from airflow_handoff.coordinators.launch import Launch, PreparedLaunch, read_native_dags
 from airflow_handoff.exceptions import BundleError
-from airflow_handoff.process import build_allowed_environment
 
 #: The environment variable that gives an SDK the default queue for tasks.
 QUEUE_VARIABLE = "AIRFLOW_HANDOFF_QUEUE"

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any
 
 from airflow.sdk import DAG, BaseOperator, Param, TaskGroup
 
-from airflow_handoff._airflow.supervisor import serialization
-from airflow_handoff._airflow.supervisor.assets import normalize_dag_assets
+from airflow_handoff._supervisor import serialization
+from airflow_handoff._supervisor.assets import normalize_dag_assets
 from airflow_handoff.compat.errors import AirflowFailException
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ import socket
 from collections.abc import Callable
 from typing import Any
 
-from airflow_handoff.process import Host, Phase
+from airflow_handoff._process import Host, Phase
 from airflow_handoff.wire.frames import HEADER_SIZE, FrameDecoder, decode_payload, encode_frame
 
 Address = tuple[str, int]

@@ -9,7 +9,7 @@ from typing import Any
 
 from airflow.sdk import timezone
 
-from airflow_handoff._request import arguments
+from airflow_handoff._request.parsing import arguments
 from airflow_handoff._request.policy import UnresolvedPolicy
 from airflow_handoff.hitl.annotations import Notifier
 from airflow_handoff.hitl.question import FormField

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from airflow_handoff._text import abbreviate_names
+from airflow_handoff._utils.text import abbreviate_names
 from airflow_handoff.compat.errors import AirflowException, AirflowFailException
 from airflow_handoff.compat.standard import HITLRejectException, HITLTimeoutError, HITLTriggerEventError
 from airflow_handoff.exceptions import HandoffError
@@ -49,7 +49,7 @@ class WorkAfterRejection(HumanRejected):
 
 
 class WiringError(HandoffError, AirflowFailException):
-    """Raised if a slip in the Dag would let work run against a decision. The task is not retried."""
+    """Raised if an error in the Dag would let work run against a decision. The task is not retried."""
 
 
 class HumanTimeout(HandoffError, AirflowFailException, HITLTimeoutError):

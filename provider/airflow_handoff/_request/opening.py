@@ -8,8 +8,11 @@ from typing import TYPE_CHECKING, Any
 
 from airflow.sdk.timezone import utcnow
 
-from airflow_handoff._request import arguments, assignees, conditions, questions, uploads
+from airflow_handoff._request import conditions, questions
+from airflow_handoff._request.approvers import assignees
 from airflow_handoff._request.definition import RequestArguments
+from airflow_handoff._request.files import uploads
+from airflow_handoff._request.parsing import arguments
 from airflow_handoff._schema.formats import MASKED_FORM
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.params import list_inherited_params
@@ -89,7 +92,7 @@ def create_state(request_args: RequestArguments, context: Context, *, is_new_req
 def check_files(context: Context, state: RequestState, resumed_state: RequestState | None) -> None:
     """Raise :class:`InvalidQuestion` if users could not upload or see the files of a request."""
     if state.question.form or state.result:
-        from airflow_handoff._request import file_fields
+        from airflow_handoff._request.files import file_fields
 
         file_fields.check_request(context["ti"], state, resumed_state)
 
@@ -140,13 +143,14 @@ def assign_users(state: RequestState, request_args: RequestArguments, context: C
 def _list_distinct_users(assigned_users: object) -> tuple[Respondent, ...]:
     if not (users := assignees.parse_users(assigned_users)):
         return ()
-    from airflow_handoff._request.identities import build_account_normalizer
+    from airflow_handoff._request.approvers.identities import build_account_normalizer
 
     return tuple(dict.fromkeys(map(build_account_normalizer(users), users)))
 
 
 def _resolve_rules(request_args: RequestArguments, context: Context, *, is_new_request: bool) -> Rules:
-    from airflow_handoff._request import exclusions, resolution, unanswerable
+    from airflow_handoff._request import resolution
+    from airflow_handoff._request.approvers import exclusions, unanswerable
 
     try:
         excluded_users = exclusions.find_excluded_users(request_args, context)

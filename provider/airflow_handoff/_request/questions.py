@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from airflow_handoff._request.arguments import deduplicate_options, describe_list_error, flatten_list
-from airflow_handoff._request.assignees import parse_users
+from airflow_handoff._request.approvers.assignees import parse_users
+from airflow_handoff._request.parsing.arguments import deduplicate_options, describe_list_error, flatten_list
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.question import Question
 from airflow_handoff.hitl.question_parts import (

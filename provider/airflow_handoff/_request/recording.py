@@ -59,7 +59,7 @@ def record_outcome(
         record["explanation"] = explanation
     record.update(_describe_result_and_files(state, outcome))
     if comms.get_map_index(ti) >= 0:
-        from airflow_handoff._request import skipping
+        from airflow_handoff._request.downstream import skipping
 
         # An ApprovalOperator that fails on a rejection still returns the answer.
         returns_rejection = outcome == "rejected" and not getattr(context.get("task"), "_withholds", False)

@@ -7,10 +7,12 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from airflow_handoff._request import arguments, assignees, conditions, identities
-from airflow_handoff._request.assignees import Resolver
+from airflow_handoff._request import conditions
+from airflow_handoff._request.approvers import assignees, identities
+from airflow_handoff._request.approvers.assignees import Resolver
+from airflow_handoff._request.approvers.unanswerable import TooManyExcluded
+from airflow_handoff._request.parsing import arguments
 from airflow_handoff._request.policy import UnresolvedPolicy
-from airflow_handoff._request.unanswerable import TooManyExcluded
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.policy import (
     MAX_ROUNDS,

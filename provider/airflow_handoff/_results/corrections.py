@@ -10,9 +10,10 @@ from typing import Any
 from airflow.sdk import Param
 from pydantic import BaseModel, ValidationError
 
-from airflow_handoff._results import display, keys, modelform, models
+from airflow_handoff._results import display, keys, models
 from airflow_handoff._results.display import VALUE_FIELD
-from airflow_handoff._results.modelform import to_form_value
+from airflow_handoff._results.forms import modelform
+from airflow_handoff._results.forms.modelform import to_form_value
 from airflow_handoff._results.shapes import Shape, get_members
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.fields import FieldType

@@ -171,7 +171,7 @@ def _is_record_class(cls: type) -> bool:
 
 
 def _infer_frame_schema(frames: Sequence[Any]) -> dict[str, Any]:
-    from airflow_handoff._results.frame_columns import list_shown_rows  # It imports pandas.
+    from airflow_handoff._results.tables.frame_columns import list_shown_rows  # It imports pandas.
 
     return infer_schema([list_shown_rows(frame) for frame in frames])
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import dataclasses
 import functools
 import itertools
+import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from types import UnionType
 from typing import Annotated, Any, Union, get_args, get_origin
@@ -16,6 +17,7 @@ from typing import Annotated, Any, Union, get_args, get_origin
 from pydantic import AliasChoices, BaseModel, RootModel
 
 from airflow_handoff._results.hints import is_model
+from airflow_handoff.hitl.state import ShownResult
 
 
 def get_json_key(model: type[BaseModel], name: str) -> str:
@@ -163,3 +165,24 @@ def accepts_own_output(model: type[BaseModel]) -> bool:
                 return False
             pending.append(field.annotation)
     return True
+
+
+def restore_key_order(result: Any, shown_result: ShownResult) -> None:
+    """Order the fields and columns of *result* in place, as shown. PostgreSQL sorts the keys of an XCom."""
+    _reorder_keys(result, json.loads(shown_result.value or "null"))
+    if table := shown_result.table:
+        rows = result if table.field is None else get_field_values(result).get(table.field)
+        _reorder_keys(rows, [dict.fromkeys(json.loads(table.columns))])
+
+
+def _reorder_keys(value: Any, template: object) -> None:
+    """The last item of a list in *template* also applies to any further items."""
+    if isinstance(value, list | tuple) and isinstance(template, list) and template:
+        for position, item in enumerate(value):
+            _reorder_keys(item, template[min(position, len(template) - 1)])
+    elif isinstance(template, dict):
+        fields = get_field_values(value)
+        for name in filter(fields.__contains__, {**template, **fields}):
+            _reorder_keys(fields[name], template.get(name))
+            if isinstance(value, dict):
+                value[name] = value.pop(name)

@@ -9,8 +9,9 @@ from typing import Any
 from airflow.sdk import Param
 from pydantic import BaseModel
 
-from airflow_handoff._results import display, keys, modelform
-from airflow_handoff._results.modelform import to_form_value
+from airflow_handoff._results import display, keys
+from airflow_handoff._results.forms import modelform
+from airflow_handoff._results.forms.modelform import to_form_value
 from airflow_handoff._results.values import to_jsonable
 from airflow_handoff.hitl.fields import resolve_schema_type
 from airflow_handoff.hitl.fields.base import Path

@@ -8,7 +8,7 @@ from typing import Any
 
 from airflow_handoff._results import keys
 from airflow_handoff._results.encoding import prepare_for_xcom
-from airflow_handoff._results.form_secrets import has_secret
+from airflow_handoff._results.forms.form_secrets import has_secret
 from airflow_handoff._results.values import is_frame, to_jsonable
 from airflow_handoff.compat import comms, envelopes
 

@@ -6,10 +6,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from airflow_handoff._results import corrections, display, transport, validated
-from airflow_handoff._results.modelform import to_form_value
-from airflow_handoff._results.table import ResultTable
-from airflow_handoff._results.table_release import PatchedTable
+from airflow_handoff._results import corrections, display, transport
+from airflow_handoff._results.forms import validated
+from airflow_handoff._results.forms.modelform import to_form_value
+from airflow_handoff._results.tables.table import ResultTable
+from airflow_handoff._results.tables.table_release import PatchedTable
 from airflow_handoff._results.values import build_diff, is_frame
 from airflow_handoff.compat import secrets
 from airflow_handoff.hitl.fields import resolve_field_type

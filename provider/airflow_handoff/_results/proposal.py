@@ -10,21 +10,12 @@ from typing import Any
 
 from airflow.sdk import Param
 
-from airflow_handoff._results import (
-    corrections,
-    display,
-    keys,
-    masking,
-    overflow,
-    queries,
-    table,
-    transport,
-    unions,
-)
+from airflow_handoff._results import corrections, display, keys, masking, transport, unions
 from airflow_handoff._results.before_fields import BeforeFields, has_fields
 from airflow_handoff._results.options import Names, ResultOptions, list_names
-from airflow_handoff._results.table import BEFORE_LABEL, RESULT_LABEL, ResultTable
-from airflow_handoff._results.table_proposal import TableProposal
+from airflow_handoff._results.tables import overflow, queries, table
+from airflow_handoff._results.tables.table import BEFORE_LABEL, RESULT_LABEL, ResultTable
+from airflow_handoff._results.tables.table_proposal import TableProposal
 from airflow_handoff._results.values import is_frame
 from airflow_handoff.compat import secrets
 from airflow_handoff.exceptions import InvalidQuestion

@@ -21,8 +21,9 @@ from airflow.sdk import timezone
 from pydantic import BaseModel, ValidationError
 from typing_extensions import is_typeddict
 
-from airflow_handoff._results import display, keys, modelform, models
-from airflow_handoff._results.modelform import to_form_value
+from airflow_handoff._results import display, keys, models
+from airflow_handoff._results.forms import modelform
+from airflow_handoff._results.forms.modelform import to_form_value
 from airflow_handoff._results.values import is_numpy_scalar, to_builtin_class
 from airflow_handoff.hitl.fields.alignment import align_items
 from airflow_handoff.hitl.fields.base import Path, dump_sorted_json

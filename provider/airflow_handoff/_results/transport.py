@@ -23,7 +23,7 @@ from airflow_handoff._results.values import (
     to_builtin_class,
     to_jsonable,
 )
-from airflow_handoff._text import shorten_text
+from airflow_handoff._utils.text import shorten_text
 from airflow_handoff.compat import comms, secrets
 from airflow_handoff.compat.masking import MASK
 from airflow_handoff.exceptions import InvalidQuestion

@@ -24,7 +24,7 @@ def to_jsonable(value: object, *, round_trip: bool = False) -> Any:
 def _extract_data(value: Any) -> Any:
     """Return the data of a data frame, an array or a custom class. Their ``str()`` is abbreviated."""
     if is_frame(value):
-        from airflow_handoff._results.frame_columns import list_shown_rows  # It imports pandas.
+        from airflow_handoff._results.tables.frame_columns import list_shown_rows  # It imports pandas.
 
         return list_shown_rows(value)
     for method in ("to_dict", "tolist"):

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import click
 
-from airflow_handoff.output import json_option
+from airflow_handoff._utils.output import json_option
 
 
 @click.command("new-language")

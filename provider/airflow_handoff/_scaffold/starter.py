@@ -12,10 +12,10 @@ from pathlib import Path
 from typing import Any
 
 from airflow_handoff._scaffold.template import TEMPLATES_DIR, fill_placeholders, render_folder
+from airflow_handoff._utils.sdk_path import sdk_sources
+from airflow_handoff._utils.textfile import read_yaml
 from airflow_handoff.bundles import sdk_copies
 from airflow_handoff.exceptions import ConformanceError
-from airflow_handoff.sdk_path import sdk_sources
-from airflow_handoff.textfile import read_yaml
 
 _SETTINGS_BY_LANGUAGE: Mapping[str, Mapping[str, Any]] = read_yaml(TEMPLATES_DIR / "languages.yaml")
 LANGUAGES = tuple(_SETTINGS_BY_LANGUAGE)

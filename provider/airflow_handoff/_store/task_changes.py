@@ -3,19 +3,20 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
 from airflow.models.taskinstance import TaskInstance
 from airflow.models.taskinstance import TaskInstance as TI
-from sqlalchemy import Text, cast, event, inspect, select
+from airflow.models.xcom import XComModel
+from sqlalchemy import Text, and_, cast, delete, event, inspect, select
 from sqlalchemy.orm import Session, object_session
 
+from airflow_handoff._schema.keys import XCom
 from airflow_handoff._store.records import build_iteration_column, build_map_index_column
 from airflow_handoff._store.sql import borrow_session, parse_json
-from airflow_handoff._store.stale_skips import delete_stale_skips
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 if TYPE_CHECKING:
@@ -185,3 +186,22 @@ def _on_commit(session: Session) -> None:
     observer.guard.check_commit([observer.runs.pop(key) for key in session_keys])
     for task_key in [key for key in list(observer.cleared_items) if key[0] is session]:
         delete_stale_skips(*task_key, observer.cleared_items.pop(task_key))
+
+
+def delete_stale_skips(
+    session: Session, dag_id: str, run_id: str, task_id: str, map_indexes: Collection[int]
+) -> None:
+    """Delete Airflow's record for those instances that also have Handoff's, which the guards still read.
+
+    Before 3.4, Airflow keeps the skip decisions of cleared items until they start again. The scheduler reads
+    them as soon as any instance has finished, and would skip the item's work while its request is pending.
+    """
+    model: Any = XComModel
+    of_task = and_(model.dag_id == dag_id, model.run_id == run_id, model.task_id == task_id)
+    # MySQL cannot delete from a table that a subquery reads.
+    routed_indexes = session.scalars(select(model.map_index).where(of_task, model.key == XCom.ROUTING))
+    if stale_indexes := set(routed_indexes).intersection(map_indexes):
+        statement = delete(model).where(
+            of_task, model.key == XCom.SKIPPED, model.map_index.in_(stale_indexes)
+        )
+        session.execute(statement.execution_options(synchronize_session=False))

@@ -8,7 +8,7 @@ import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
-from airflow_handoff._platforms import get_host_platform, read_program_platform
+from airflow_handoff._utils.platforms import get_host_platform, read_program_platform
 from airflow_handoff.bundles import NATIVE_DAG_SCHEMA, go, interpreters, rust, sdk_copies, toolchains
 from airflow_handoff.bundles.metadata import (
     BundleMetadata,

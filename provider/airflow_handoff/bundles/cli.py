@@ -9,8 +9,8 @@ from pathlib import Path
 
 import click
 
+from airflow_handoff._utils.output import json_option
 from airflow_handoff.bundles import AIRFLOW_3_3_SCHEMA, NATIVE_DAG_SCHEMA
-from airflow_handoff.output import json_option
 
 # Commands import their dependencies lazily to keep the CLI fast.
 
@@ -83,7 +83,7 @@ def build(
       handoff bundle build --include checks --exclude data
       handoff bundle build sales --platform linux/arm64 -o /opt/airflow/bundles/
     """
-    from airflow_handoff._platforms import normalize_platform, read_program_platform
+    from airflow_handoff._utils.platforms import normalize_platform, read_program_platform
     from airflow_handoff.bundles.build import build_bundle, find_conflicting_bundles
 
     if platform is not None:

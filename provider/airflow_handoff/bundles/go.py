@@ -13,7 +13,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from airflow_handoff._platforms import get_host_platform
+from airflow_handoff._utils.platforms import get_host_platform
 from airflow_handoff.bundles.metadata import rejected
 from airflow_handoff.bundles.toolchains import ProgressReporter, run_tool, select_program
 from airflow_handoff.exceptions import BundleError

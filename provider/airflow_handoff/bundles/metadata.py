@@ -21,9 +21,9 @@ from pydantic import (
     model_validator,
 )
 
+from airflow_handoff._utils.textfile import LimitExceeded, load_json, load_yaml
 from airflow_handoff.bundles import NATIVE_DAG_SCHEMA
 from airflow_handoff.exceptions import BundleError
-from airflow_handoff.textfile import LimitExceeded, load_json, load_yaml
 
 #: The manifest format version to write. Any manifest with the same major version can be read.
 METADATA_VERSION = "1.0"

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from airflow_handoff._platforms import get_host_platform, read_program_platform
+from airflow_handoff._utils.platforms import get_host_platform, read_program_platform
 from airflow_handoff.bundles.metadata import rejected
 from airflow_handoff.bundles.toolchains import ProgressReporter, run_tool, select_program
 from airflow_handoff.exceptions import BundleError

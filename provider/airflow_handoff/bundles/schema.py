@@ -11,6 +11,8 @@ from typing import Any
 
 import yaml
 
+from airflow_handoff._utils.suggestions import find_closest_match, format_suggestion
+from airflow_handoff._utils.textfile import build_strict_loader, describe_yaml_error, read_user_bytes
 from airflow_handoff.bundles.metadata import (
     BundleMetadata,
     InvalidBundle,
@@ -19,8 +21,6 @@ from airflow_handoff.bundles.metadata import (
     parse_metadata,
     rejected,
 )
-from airflow_handoff.suggestions import find_closest_match, format_suggestion
-from airflow_handoff.textfile import build_strict_loader, describe_yaml_error, read_user_bytes
 
 _MANIFEST_KEYS = ("airflow_bundle_metadata_version", "sdk", "source", "dags", "entrypoint_path", "approvals")
 _DAG_KEYS = ("tasks", "task_options")

@@ -17,9 +17,9 @@ import os
 from collections.abc import Mapping
 from typing import Any, BinaryIO, NamedTuple
 
+from airflow_handoff._utils.textfile import load_json
 from airflow_handoff.bundles.hashing import hash_range
 from airflow_handoff.bundles.metadata import MAX_MANIFEST, BundleMetadata, InvalidBundle, parse_manifest
-from airflow_handoff.textfile import load_json
 
 NODE_MANIFEST_PREFIX = b"//# airflowMetadata="
 #: The checks that ``handoff bundle verify`` shows, in order.

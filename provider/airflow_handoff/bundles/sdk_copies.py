@@ -10,8 +10,8 @@ from pathlib import Path
 
 from packaging.version import InvalidVersion, Version  # noqa: TID251 - these are versions of SDKs
 
+from airflow_handoff._utils.sdk_path import sdk_sources
 from airflow_handoff.bundles.toolchains import Program
-from airflow_handoff.sdk_path import sdk_sources
 
 #: The file in which a project names its SDK, and the pattern of that folder.
 _DEPENDENCIES = {

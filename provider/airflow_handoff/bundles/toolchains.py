@@ -10,11 +10,11 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Protocol, TypeVar
 
+from airflow_handoff._utils.sdk_path import python_sdk_path
+from airflow_handoff._utils.suggestions import format_suggestion
 from airflow_handoff.bundles.interpreters import PYTHON_VARIABLE
 from airflow_handoff.bundles.metadata import rejected
 from airflow_handoff.exceptions import BundleError
-from airflow_handoff.sdk_path import python_sdk_path
-from airflow_handoff.suggestions import format_suggestion
 
 ProgressReporter = Callable[[str], None]
 _RUSTUP_COMMAND = "curl https://sh.rustup.rs -sSf | sh"

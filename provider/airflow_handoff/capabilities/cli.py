@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 import click
 
-from airflow_handoff._text import format_count_with_noun
-from airflow_handoff.output import ErrorHandlingGroup, json_option
+from airflow_handoff._utils.output import ErrorHandlingGroup, json_option
+from airflow_handoff._utils.text import format_count_with_noun
 
 if TYPE_CHECKING:
     from airflow_handoff.capabilities.checks import ManifestFinding

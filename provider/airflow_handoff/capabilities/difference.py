@@ -11,7 +11,7 @@ _CLAIMED_STATUSES = (Status.PROVEN, Status.UNPROVEN, Status.FAILING)
 
 
 @dataclass(frozen=True)
-class Change:
+class CapabilityChange:
     """
     A change in capabilities.
 
@@ -25,7 +25,7 @@ class Change:
     text: str
 
 
-def list_changes(old: Claims, new: Claims) -> tuple[Change, ...]:
+def list_changes(old: Claims, new: Claims) -> tuple[CapabilityChange, ...]:
     """Return the changes from ``old`` to ``new``, with new capabilities first."""
     (old, new), _ = align_claims((old, new), load_known_dimensions())
     changes = []
@@ -36,7 +36,7 @@ def list_changes(old: Claims, new: Claims) -> tuple[Change, ...]:
         ("supervisor schema", old.supervisor_schema_version, new.supervisor_schema_version),
     )
     changes += [
-        Change("requires", label, f"{label}: {before} → {after}")
+        CapabilityChange("requires", label, f"{label}: {before} → {after}")
         for label, before, after in requirements
         if before != after
     ]
@@ -64,7 +64,7 @@ def render_release_notes(old: Claims, new: Claims) -> str:
     return "\n".join(lines)
 
 
-def _compare_claims(old: Claim, new: Claim) -> list[Change]:
+def _compare_claims(old: Claim, new: Claim) -> list[CapabilityChange]:
     name = new.dimension.name
     if new.dimension.replaced_by and not new.declared:
         return []
@@ -76,13 +76,17 @@ def _compare_claims(old: Claim, new: Claim) -> list[Change]:
             text += f" (since Airflow {new.since})"
         if new.status is not Status.PROVEN:
             text += f", {new.status.value}"
-        return [Change("gained", name, text)]
+        return [CapabilityChange("gained", name, text)]
     if was_claimed and not is_claimed:
-        return [Change("lost", name, f"`{name}` is {new.status.value}")]
+        return [CapabilityChange("lost", name, f"`{name}` is {new.status.value}")]
     if old.status is Status.UNDECLARED and new.status is not Status.UNDECLARED:
-        return [Change("declared", name, f"`{name}` is {new.status.value}")]
+        return [CapabilityChange("declared", name, f"`{name}` is {new.status.value}")]
     if old.status is not new.status:
-        return [Change("changed", name, f"`{name}`: {old.status.value} → {new.status.value}")]
+        return [CapabilityChange("changed", name, f"`{name}`: {old.status.value} → {new.status.value}")]
     if old.since != new.since:
-        return [Change("changed", name, f"`{name}`: since Airflow {old.since or '?'} → {new.since or '?'}")]
+        return [
+            CapabilityChange(
+                "changed", name, f"`{name}`: since Airflow {old.since or '?'} → {new.since or '?'}"
+            )
+        ]
     return []

@@ -8,8 +8,8 @@ from functools import cached_property, lru_cache
 from pathlib import Path
 from typing import Any
 
+from airflow_handoff._utils.textfile import load_yaml
 from airflow_handoff.exceptions import CapabilitiesError
-from airflow_handoff.textfile import load_yaml
 
 TIERS = ("MUST", "SHOULD", "MAY")
 #: The groups of the first format.

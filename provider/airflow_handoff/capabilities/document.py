@@ -10,8 +10,7 @@ from typing import Any
 
 import yaml
 
-from airflow_handoff.exceptions import CapabilitiesError
-from airflow_handoff.textfile import (
+from airflow_handoff._utils.textfile import (
     build_strict_loader,
     describe_yaml_error,
     get_safe_loader,
@@ -20,6 +19,7 @@ from airflow_handoff.textfile import (
     read_user_bytes,
     read_user_text,
 )
+from airflow_handoff.exceptions import CapabilitiesError
 
 KeyPath = tuple[str, ...]
 #: The limits of a manifest. A complete one has about 5,000 characters and 200 keys.

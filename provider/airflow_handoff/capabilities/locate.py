@@ -15,9 +15,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, AnyStr
 
+from airflow_handoff._utils.textfile import read_yaml
 from airflow_handoff.capabilities.document import read_bytes, read_text
 from airflow_handoff.exceptions import CapabilitiesError
-from airflow_handoff.textfile import read_yaml
 
 MAX_TOML_CHARS = 1024 * 1024
 SCHEMA_KEY = "supervisor_schema_version"

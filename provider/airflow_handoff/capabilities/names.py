@@ -6,9 +6,9 @@ import re
 from collections.abc import Collection, Iterable
 from functools import lru_cache
 
+from airflow_handoff._utils.suggestions import find_closest_match
 from airflow_handoff.capabilities.dimensions import DimensionList
 from airflow_handoff.capabilities.modes import collect_modes_by_entry, group_by_entry_and_mode
-from airflow_handoff.suggestions import find_closest_match
 
 #: Tables show a name as code, without escaping it.
 _VALID_NAME_PATTERN = re.compile(r"[a-z][a-z0-9_-]{0,63}(\.[a-z][a-z0-9_-]{0,63})?")

@@ -110,7 +110,7 @@ def write_csv(pages: Iterable[Page], columns: Sequence[str] = COLUMNS, *, bom: b
 
     :param bom: Whether to write UTF-8 with a byte order mark, without which Excel assumes a code page.
     """
-    from airflow_handoff import workbook  # It imports Pydantic.
+    from airflow_handoff import _workbook  # It imports Pydantic.
 
     if bom and isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(encoding="utf-8", errors="backslashreplace")
@@ -120,7 +120,7 @@ def write_csv(pages: Iterable[Page], columns: Sequence[str] = COLUMNS, *, bom: b
             if bom:
                 sys.stdout.write("\ufeff")
             writer.writeheader()
-        writer.writerows(workbook.format_csv_row(entry, columns) for entry in page)
+        writer.writerows(_workbook.format_csv_row(entry, columns) for entry in page)
         sys.stdout.flush()
 
 
@@ -129,10 +129,10 @@ def write_xlsx(pages: Iterable[Page], filters: Mapping[str, Any], warnings: Sequ
 
     :param warnings: Read after the last page, like *filters*.
     """
-    from airflow_handoff import workbook  # It imports Pydantic.
+    from airflow_handoff import _workbook  # It imports Pydantic.
 
     with tempfile.TemporaryFile() as file:
-        with workbook.open_audit_workbook(file) as book:
+        with _workbook.open_audit_workbook(file) as book:
             for page in pages:
                 book.add_decisions(page)
             book.add_about_sheet(filters, warnings)

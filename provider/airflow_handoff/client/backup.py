@@ -13,7 +13,7 @@ from typing import IO, Any
 
 import click
 
-from airflow_handoff import workbook
+from airflow_handoff import _workbook
 from airflow_handoff.client import audit, present, profile
 from airflow_handoff.client.backup_files import FileCollector
 from airflow_handoff.client.calls import Call, require_field, send_call
@@ -146,7 +146,7 @@ class _BackupWriter:
             full=True,
             rows=True,
         )
-        with workbook.open_audit_workbook(workbook_file) as book:
+        with _workbook.open_audit_workbook(workbook_file) as book:
             for page in pages:
                 book.add_decisions(page)
                 for decision in page:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from airflow_handoff import workbook
+from airflow_handoff import _workbook
 from airflow_handoff._schema import entries
 from airflow_handoff.client import calls
 from airflow_handoff.client.client import HandoffClient
@@ -95,7 +95,7 @@ class FileCollector:
             index += [
                 {"name": name, "request": str(ref), "path": path, "sha256": sha256} for name, ref in names
             ]
-        archive.writestr("files.csv", workbook.render_csv(dict.fromkeys(_INDEX_COLUMNS), index))
+        archive.writestr("files.csv", _workbook.render_csv(dict.fromkeys(_INDEX_COLUMNS), index))
 
     def _add_file(self, ref: RequestRef, sha256: str, name: str | None) -> None:
         names = self._files[sha256].names.setdefault(ref, set())

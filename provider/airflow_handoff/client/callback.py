@@ -7,6 +7,7 @@ from typing import BinaryIO
 
 import click
 
+from airflow_handoff._utils.textfile import MAX_DOCUMENT_CHARS, load_json
 from airflow_handoff.client.cli import (
     add_server_options,
     build_epilog,
@@ -17,7 +18,6 @@ from airflow_handoff.client.cli import (
 from airflow_handoff.client.errors import InvalidUse
 from airflow_handoff.client.posting import send_callback
 from airflow_handoff.client.profile import URL_VARIABLE, Connection, resolve_connection
-from airflow_handoff.textfile import MAX_DOCUMENT_CHARS, load_json
 
 #: The environment variable for a callback's signing secret, which replaces a login.
 SECRET_VARIABLE = "HANDOFF_CALLBACK_SECRET"  # noqa: S105 - a variable name

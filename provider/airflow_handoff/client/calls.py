@@ -1,7 +1,7 @@
 """Sans-I/O API operations, shared by the synchronous and asynchronous clients.
 
-Each operation is a generator. It yields a :class:`Call` and receives a :class:`Reply` or a connection error,
-or yields a :class:`Pause` and receives ``None``.
+Each operation is a generator. It yields a :class:`Call` and receives an :class:`HttpResponse` or a
+connection error, or yields a :class:`Pause` and receives ``None``.
 """
 
 from __future__ import annotations
@@ -77,7 +77,7 @@ class Pause:
 
 
 @dataclass(frozen=True)
-class Reply:
+class HttpResponse:
     """An HTTP response.
 
     :param body: The decoded JSON, or the text if it is not JSON.
@@ -89,7 +89,7 @@ class Reply:
     location: str | None = None
 
 
-Operation = Generator["Call | Pause", "Reply | ServerUnreachable | None", T]
+Operation = Generator["Call | Pause", "HttpResponse | ServerUnreachable | None", T]
 
 
 def send_call(call: Call) -> Operation[Any]:
@@ -118,7 +118,7 @@ def send_call(call: Call) -> Operation[Any]:
     raise build_client_error(reply, call)
 
 
-def build_client_error(reply: Reply, call: Call) -> ClientError:
+def build_client_error(reply: HttpResponse, call: Call) -> ClientError:
     """Convert an error response to an exception."""
     detail = _extract_error_detail(reply.body) or f"{call.method} {call.path} returned HTTP {reply.status}"
     if reply.status in (425, 429):
@@ -145,7 +145,7 @@ def build_client_error(reply: Reply, call: Call) -> ClientError:
     return error_class(detail, status=reply.status, body=reply.body, retry_after=reply.retry_after)
 
 
-def _append_hint(detail: str, error_class: type[ClientError], reply: Reply, call: Call) -> str:
+def _append_hint(detail: str, error_class: type[ClientError], reply: HttpResponse, call: Call) -> str:
     """Add the likely cause of an error, if the server does not say it."""
     # Airflow and Handoff answer with JSON, and proxies with HTML or text.
     if reply.status in _PROXY_HINTS and not isinstance(reply.body, Mapping):

@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 import httpx
 
 from airflow_handoff.client import calls, corrections, posting, uploads
-from airflow_handoff.client.calls import Call, Operation, Pause, Reply
+from airflow_handoff.client.calls import Call, HttpResponse, Operation, Pause
 from airflow_handoff.client.errors import InvalidUse, ServerUnreachable
 from airflow_handoff.client.reference import RequestRef
 from airflow_handoff.client.request import Request
@@ -67,7 +67,7 @@ class HandoffClient:
 
     def run(self, operation: Operation[T]) -> T:
         """Execute an operation from :mod:`airflow_handoff.client.calls`."""
-        reply: Reply | ServerUnreachable | None = None
+        reply: HttpResponse | ServerUnreachable | None = None
         while True:
             try:
                 step = operation.send(reply)
@@ -76,14 +76,14 @@ class HandoffClient:
                 return result
             reply = self._perform_step(step)
 
-    def _perform_step(self, step: Call | Pause) -> Reply | ServerUnreachable | None:
+    def _perform_step(self, step: Call | Pause) -> HttpResponse | ServerUnreachable | None:
         if isinstance(step, Pause):
             if step.reason:
                 self._on_retry(step.reason)
             time.sleep(step.seconds)
             return None
         reply = self._send_call(step)
-        is_denied = isinstance(reply, Reply) and reply.status in (401, 403)
+        is_denied = isinstance(reply, HttpResponse) and reply.status in (401, 403)
         if not is_denied or not self._refresh_token:
             return reply
         token = self._refresh_token()
@@ -93,7 +93,7 @@ class HandoffClient:
             return self._send_call(step)
         return reply
 
-    def _send_call(self, step: Call) -> Reply | ServerUnreachable:
+    def _send_call(self, step: Call) -> HttpResponse | ServerUnreachable:
         request = _build_http_request(self._http, self.base_url, step)
         try:
             return _parse_response(self._http.send(request))
@@ -247,7 +247,7 @@ class AsyncHandoffClient:
 
     async def run(self, operation: Operation[T]) -> T:
         """Execute an operation from :mod:`airflow_handoff.client.calls`."""
-        reply: Reply | ServerUnreachable | None = None
+        reply: HttpResponse | ServerUnreachable | None = None
         while True:
             try:
                 step = operation.send(reply)
@@ -256,7 +256,7 @@ class AsyncHandoffClient:
                 return result
             reply = await self._perform_step(step)
 
-    async def _perform_step(self, step: Call | Pause) -> Reply | ServerUnreachable | None:
+    async def _perform_step(self, step: Call | Pause) -> HttpResponse | ServerUnreachable | None:
         if isinstance(step, Pause):
             await asyncio.sleep(step.seconds)
             return None
@@ -403,11 +403,11 @@ def _decode_body(response: httpx.Response) -> object:
         return response.text
 
 
-def _parse_response(response: httpx.Response) -> Reply:
+def _parse_response(response: httpx.Response) -> HttpResponse:
     body = _decode_body(response)
     headers = response.headers
     retry_after = parse_retry_after(headers.get("retry-after"))
-    return Reply(response.status_code, body, retry_after, headers.get("location"))
+    return HttpResponse(response.status_code, body, retry_after, headers.get("location"))
 
 
 def _build_unreachable_error(base_url: str, error: Exception, method: str = "GET") -> ServerUnreachable:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import binascii
 import json
 
-from airflow_handoff._text import decode_unpadded_base64
+from airflow_handoff._utils.text import decode_unpadded_base64
 from airflow_handoff.client.errors import InvalidUse
 
 

@@ -13,7 +13,7 @@ from rich.console import Console
 from rich.markup import escape
 from rich.table import Table
 
-from airflow_handoff._text import capitalize_first
+from airflow_handoff._utils.text import capitalize_first
 from airflow_handoff.client import times
 from airflow_handoff.client.request import Request
 from airflow_handoff.hitl import CALLBACK_ID, PATCH_FIELDS

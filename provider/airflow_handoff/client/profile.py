@@ -15,8 +15,8 @@ from pathlib import Path
 
 import yaml
 
+from airflow_handoff._utils.textfile import read_yaml
 from airflow_handoff.client.errors import InvalidUse, NotAuthenticated
-from airflow_handoff.textfile import read_yaml
 
 URL_VARIABLE = "HANDOFF_URL"
 TOKEN_VARIABLE = "HANDOFF_TOKEN"  # noqa: S105 - the name of a variable, not a token

@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 import click
 import msgspec
 
-from airflow_handoff._text import format_time_distance
+from airflow_handoff._utils.text import format_time_distance
 
 _NUMBER = re.compile(r"[-+]?[\d.]+")
 #: As Unix time, a number such as 20270115 would silently stand for a day in 1970.

@@ -10,13 +10,13 @@ from typing import Any, Literal
 import yaml
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
+from airflow_handoff._utils.textfile import load_yaml
 from airflow_handoff.capabilities.dimensions import TIERS, DimensionList, load_known_dimensions
 from airflow_handoff.conformance.boundary_cases import build_boundary_cases
 from airflow_handoff.conformance.probe import PROBE_TASK
 from airflow_handoff.conformance.probe_cases import build_probe_cases
 from airflow_handoff.conformance.target import TASKS
 from airflow_handoff.exceptions import ConformanceError
-from airflow_handoff.textfile import load_yaml
 
 #: The directory of the cases, with one file each: ``<area>/<name>.yaml``.
 CASES_DIR = Path(__file__).with_name("cases")

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from airflow_handoff.output import json_option
+from airflow_handoff._utils.output import json_option
 
 if TYPE_CHECKING:
     from airflow_handoff.conformance.runner import CaseResult

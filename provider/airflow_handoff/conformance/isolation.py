@@ -10,12 +10,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
+from airflow_handoff._utils.sdk_path import python_sdk_path
 from airflow_handoff.bundles import interpreters
 from airflow_handoff.bundles.metadata import Bundle
 from airflow_handoff.bundles.readers import read_executable, read_python_bundle
 from airflow_handoff.conformance.runner import Target, make_target
 from airflow_handoff.exceptions import BundleError
-from airflow_handoff.sdk_path import python_sdk_path
 
 
 @contextlib.contextmanager

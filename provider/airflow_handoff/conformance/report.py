@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from typing import Any
 from xml.etree import ElementTree
 
-from airflow_handoff._text import format_count_with_noun
+from airflow_handoff._utils.text import format_count_with_noun
 from airflow_handoff.capabilities.dimensions import TIERS
 from airflow_handoff.conformance.target import TASKS
 from airflow_handoff.conformance.verdict import FAILING_VERDICTS, CaseVerdict, Report, Verdict

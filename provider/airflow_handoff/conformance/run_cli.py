@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from airflow_handoff._utils.output import json_option
 from airflow_handoff.conformance.cli import parse_assignments
-from airflow_handoff.output import json_option
 
 if TYPE_CHECKING:
     from airflow_handoff.conformance.record import Entry

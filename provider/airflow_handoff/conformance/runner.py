@@ -18,6 +18,7 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, Literal
 
+from airflow_handoff._process.environment import build_allowed_environment
 from airflow_handoff.conformance.artifact import read_bundle_summary
 from airflow_handoff.conformance.case import Case, Resume
 from airflow_handoff.conformance.expectations import list_unmet_expectations
@@ -30,7 +31,6 @@ from airflow_handoff.conformance.supervisor import FakeSupervisor
 from airflow_handoff.conformance.target import TASKS
 from airflow_handoff.conformance.timestamps import FIXED_TIMESTAMP
 from airflow_handoff.exceptions import BundleError, ConformanceError
-from airflow_handoff.process.environment import build_allowed_environment
 
 #: Programs run in this time zone, which exposes local times that are sent as UTC.
 TIME_ZONE = "Asia/Kathmandu"

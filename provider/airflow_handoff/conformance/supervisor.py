@@ -11,6 +11,7 @@ from collections import Counter, deque
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Protocol
 
+from airflow_handoff._process import Host
 from airflow_handoff.conformance.case import Misbehaviour
 from airflow_handoff.conformance.record import (
     MAX_BODY_CHARS,
@@ -31,7 +32,6 @@ from airflow_handoff.conformance.strict import (
 )
 from airflow_handoff.coordinators.launch import Launch, PreparedLaunch, RunSettings
 from airflow_handoff.coordinators.run import Channel, Run, Stream
-from airflow_handoff.process import Host
 from airflow_handoff.wire.frames import FrameDecoder, FrameViolation, decode_payload, encode_frame
 from airflow_handoff.wire.limits import Limits
 from airflow_handoff.wire.lines import Line, LineDecoder

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from airflow_handoff._utils.suggestions import find_closest_match
 from airflow_handoff.bundles.metadata import parse_manifest
 from airflow_handoff.conformance.case import Holdings
 from airflow_handoff.conformance.record import Entry, RunRecord, from_json_value
@@ -18,7 +19,6 @@ from airflow_handoff.conformance.startup import build_startup_details
 from airflow_handoff.conformance.stores import Stores
 from airflow_handoff.conformance.supervisor import FakeSupervisor, ReplySource
 from airflow_handoff.exceptions import ConformanceError
-from airflow_handoff.suggestions import find_closest_match
 from airflow_handoff.wire.frames import encode_frame
 from airflow_handoff.wire.readable import to_json_value
 from airflow_handoff.wire.values import DagRun, TaskInstance, TIRunContext

@@ -9,13 +9,13 @@ from enum import Enum
 from functools import cached_property
 from pathlib import Path
 
+from airflow_handoff._utils.textfile import read_user_text
 from airflow_handoff.capabilities.dimensions import TIERS, load_known_dimensions
 from airflow_handoff.capabilities.evidence import Evidence, Proof
 from airflow_handoff.conformance.case import Case
 from airflow_handoff.conformance.probe import PROBE_TASK
 from airflow_handoff.conformance.runner import CaseResult
 from airflow_handoff.exceptions import ConformanceError
-from airflow_handoff.textfile import read_user_text
 
 #: The file that lists known failures, in the directory of the target or the manifest.
 KNOWN_FAILURES_FILE = "known_failing.txt"

@@ -36,7 +36,7 @@ def __getattr__(name: str) -> Any:
     if name not in _COORDINATOR_NAMES:
         available = ", ".join(_COORDINATOR_NAMES)
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}; available: {available}")
-    from airflow_handoff._airflow.supervisor import import_errors, native
+    from airflow_handoff._supervisor import import_errors, native
     from airflow_handoff.compat.versions import HAS_NATIVE_DAGS
 
     parses_dags = HAS_NATIVE_DAGS and (name in native.PARSER_CLASSPATHS or name == "GoCoordinator")

@@ -14,7 +14,7 @@ import uuid
 from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from airflow_handoff._airflow.supervisor.config import SCHEMA_WITH_ARGUMENTS as SCHEMA_WITH_ARGUMENTS
+from airflow_handoff._supervisor.config import SCHEMA_WITH_ARGUMENTS as SCHEMA_WITH_ARGUMENTS
 from airflow_handoff.exceptions import HandoffError
 
 if TYPE_CHECKING:

@@ -6,16 +6,16 @@ import contextlib
 import logging
 from typing import Any
 
-from airflow_handoff._airflow.supervisor.limits import (
+from airflow_handoff._supervisor.limits import (
     LimitUnknown,
     TaskOptions,
     fetch_task_options,
     request_options_with_start,
     take_task_options,
 )
-from airflow_handoff._airflow.supervisor.native import is_native_dag_file
-from airflow_handoff._airflow.supervisor.task import TaskSupervisor
-from airflow_handoff._airflow.supervisor.workload import Workload
+from airflow_handoff._supervisor.native import is_native_dag_file
+from airflow_handoff._supervisor.task import TaskSupervisor
+from airflow_handoff._supervisor.workload import Workload
 from airflow_handoff.coordinators import stubs
 from airflow_handoff.coordinators.launch import RunSettings
 from airflow_handoff.coordinators.running_task import RequestFailed, RunningTask

@@ -15,7 +15,8 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from airflow_handoff._airflow.supervisor.config import (
+from airflow_handoff._process import build_allowed_environment
+from airflow_handoff._supervisor.config import (
     HAS_COORDINATORS,
     BaseCoordinator,
     NoCoordinators,
@@ -24,8 +25,9 @@ from airflow_handoff._airflow.supervisor.config import (
     list_candidate_schemas,
     read_newest_schema_version,
 )
-from airflow_handoff._airflow.supervisor.native import is_native_dag_file
-from airflow_handoff._airflow.supervisor.workload import Workload
+from airflow_handoff._supervisor.native import is_native_dag_file
+from airflow_handoff._supervisor.workload import Workload
+from airflow_handoff._utils.suggestions import format_suggestion
 from airflow_handoff.coordinators.arguments import check_accepts_arguments
 from airflow_handoff.coordinators.languages import (
     Executables,
@@ -43,8 +45,6 @@ from airflow_handoff.coordinators.launch import (
     SchemaPolicy,
     apply_schema_policy,
 )
-from airflow_handoff.process import build_allowed_environment
-from airflow_handoff.suggestions import format_suggestion
 from airflow_handoff.wire.limits import DEFAULT_MAX_FRAME_BYTES, DEFAULT_MAX_LINE, Limits
 
 if TYPE_CHECKING:
@@ -52,7 +52,7 @@ if TYPE_CHECKING:
     from airflow_handoff.wire.requests import Terminal
 
 if HAS_COORDINATORS:  # Detect an incompatible Airflow at import time, before any task runs.
-    import airflow_handoff._airflow.supervisor.task  # noqa: F401
+    import airflow_handoff._supervisor.task  # noqa: F401
 
 _SCAN_ROOTS: ContextVar[tuple[Path, ...]] = ContextVar("scan_roots", default=())
 
@@ -290,7 +290,7 @@ class SubprocessCoordinator(Language, Coordinator):
         dag_file = kwargs.pop("dag_file", None)
         is_native_dag = is_native_dag_file(dag_file)  # the program that defines a Dag runs its tasks, too
         if is_native_dag or self._needs_dag_bundle:
-            from airflow_handoff._airflow.supervisor.dagbundles import open_dag_bundle
+            from airflow_handoff._supervisor.dagbundles import open_dag_bundle
 
             if is_native_dag:
                 bundle = resources.enter_context(open_dag_bundle(bundle_info))

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
-from airflow_handoff._airflow.supervisor.masking import mask_truncated_line
-from airflow_handoff._airflow.supervisor.replies import BadRequest, LogWriter, Reply
+from airflow_handoff._supervisor.masking import mask_truncated_line
+from airflow_handoff._supervisor.replies import BadRequest, LogWriter, RuntimeReply
 from airflow_handoff.coordinators.telemetry import RunTelemetry
 from airflow_handoff.wire.ending import TERMINAL_TYPE_NAMES
 from airflow_handoff.wire.messages import REQUESTS, InvalidMessage, parse_request, type_of
 from airflow_handoff.wire.values import Request
 
 if TYPE_CHECKING:
+    from airflow_handoff._process import Host
     from airflow_handoff.coordinators.run import Channel, Stream
-    from airflow_handoff.process import Host
     from airflow_handoff.wire.logs import LogRecord
     from airflow_handoff.wire.session import RequestReceived
 
@@ -27,7 +27,7 @@ class RequestHandler(Protocol):
     def parse_request(self, body: dict[str, Any]) -> Any:
         """Return Airflow's model of a request, or raise ``BadRequest``."""
 
-    def answer_request(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
+    def answer_request(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> RuntimeReply:
         """Handle a request. Errors are returned as replies."""
 
 
@@ -71,11 +71,13 @@ class AirflowForwarder:
         wire_fields = ("type", *REQUESTS[type_name].__struct_fields__)
         return parse_request({field: value for field, value in body.items() if field in wire_fields})
 
-    def answer_request(self, request: RequestReceived) -> Reply:
+    def answer_request(self, request: RequestReceived) -> RuntimeReply:
         """Pass a request to Airflow and return the reply."""
         message = request.message
         if request.terminal and request.body.get("state") == "removed":
-            return Reply()  # Airflow would run the downstream tasks, so the caller fails the task instead.
+            return (
+                RuntimeReply()
+            )  # Airflow would run the downstream tasks, so the caller fails the task instead.
         if isinstance(message, AirflowRequest):
             return self._airflow.answer_request(message.model, request.id, request.carrier)
         try:
@@ -83,7 +85,7 @@ class AirflowForwarder:
             model = self._airflow.parse_request(request.body)
         except BadRequest as error:
             detail = {"message": error.reason}
-            return Reply(error={"type": "ErrorResponse", "error": "GENERIC_ERROR", "detail": detail})
+            return RuntimeReply(error={"type": "ErrorResponse", "error": "GENERIC_ERROR", "detail": detail})
         return self._airflow.answer_request(model, request.id, request.carrier)
 
     def observe_invalid_input(self, event: object) -> None:

@@ -8,9 +8,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from airflow_handoff._utils.sdk_path import python_sdk_path
 from airflow_handoff.coordinators.launch import CoordinatorMisconfigured, Launch
 from airflow_handoff.exceptions import BundleError
-from airflow_handoff.sdk_path import python_sdk_path
 from airflow_handoff.wire.limits import OLDEST_SCHEMA_VERSION, SCHEMA_VERSION
 
 if TYPE_CHECKING:  # Imported lazily, because some runtimes do not use bundles.

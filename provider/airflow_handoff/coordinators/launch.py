@@ -12,8 +12,8 @@ from typing import Any, Literal, get_args
 
 import msgspec
 
+from airflow_handoff._utils.suggestions import format_suggestion
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.suggestions import format_suggestion
 from airflow_handoff.wire.limits import Limits
 
 SchemaPolicy = Literal["strict", "newest-known", "unmigrated"]

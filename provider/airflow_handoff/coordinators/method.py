@@ -8,8 +8,8 @@ import time
 from collections.abc import Callable
 from datetime import UTC, datetime
 
-from airflow_handoff._airflow.supervisor.task import TaskSupervisor
-from airflow_handoff._airflow.supervisor.workload import Workload
+from airflow_handoff._supervisor.task import TaskSupervisor
+from airflow_handoff._supervisor.workload import Workload
 from airflow_handoff.coordinators.attempt import Attempt
 from airflow_handoff.coordinators.launch import RunSettings
 from airflow_handoff.coordinators.running_task import Deadline, RunningTask

@@ -7,8 +7,8 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from airflow_handoff._airflow.supervisor.task import TaskSupervisor
-from airflow_handoff._airflow.supervisor.workload import Workload
+from airflow_handoff._supervisor.task import TaskSupervisor
+from airflow_handoff._supervisor.workload import Workload
 from airflow_handoff.coordinators.attempt import Attempt
 from airflow_handoff.coordinators.forwarder import AirflowForwarder
 from airflow_handoff.coordinators.launch import PreparedLaunch, RunSettings, prepare_safely

@@ -14,9 +14,9 @@ from typing import Any, Literal, Protocol
 
 import msgspec
 
+from airflow_handoff._process import Host, Phase
+from airflow_handoff._process.host import MAX_DRAIN_SECONDS
 from airflow_handoff.coordinators.launch import PreparedLaunch, RunSettings, describe_missing_task
-from airflow_handoff.process import Host, Phase
-from airflow_handoff.process.host import MAX_DRAIN_SECONDS
 from airflow_handoff.wire.ending import describe_exit
 from airflow_handoff.wire.frames import UnencodableFrame
 from airflow_handoff.wire.logs import LogRecord

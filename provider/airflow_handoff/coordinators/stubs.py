@@ -7,13 +7,13 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from airflow_handoff._airflow.supervisor import limits
-from airflow_handoff._airflow.supervisor.config import (
+from airflow_handoff._supervisor import limits
+from airflow_handoff._supervisor.config import (
     SCHEMA_WITH_ARGUMENTS,
     get_default_impersonation,
     is_current_user,
 )
-from airflow_handoff._airflow.supervisor.limits import TaskOptions
+from airflow_handoff._supervisor.limits import TaskOptions
 from airflow_handoff.exceptions import HandoffError
 
 MAPPED_ARGUMENTS_ERROR = (

@@ -11,12 +11,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    from airflow_handoff._kinds.computed import Question
+    from airflow_handoff._kinds.replaying import NotAsking, QuestionsChanged
     from airflow_handoff.compat.taskflow import TaskDecoratorCollection
     from airflow_handoff.decorators import human, runtime
     from airflow_handoff.hitl.rounds import Review, ReviewComment
-    from airflow_handoff.operators.computed import Question
     from airflow_handoff.operators.conversation import AskedAnswer, ask, once
-    from airflow_handoff.operators.replaying import NotAsking, QuestionsChanged
 
     class _Decorators(TaskDecoratorCollection):
         approval = human.approval
@@ -43,7 +43,7 @@ __all__ = [
 
 def __getattr__(name: str) -> Any:
     if name == "Question":
-        from airflow_handoff.operators.computed import Question
+        from airflow_handoff._kinds.computed import Question
 
         return Question
     if name in ("Review", "ReviewComment"):
@@ -55,7 +55,7 @@ def __getattr__(name: str) -> Any:
 
         return task
     if name in ("NotAsking", "QuestionsChanged"):
-        from airflow_handoff.operators import replaying
+        from airflow_handoff._kinds import replaying
 
         return getattr(replaying, name)
     if name in __all__:

@@ -9,9 +9,9 @@ from warnings import catch_warnings, simplefilter
 
 import click
 
-from airflow_handoff._text import format_count_with_noun
+from airflow_handoff._utils.output import json_option, reserve_stdout
+from airflow_handoff._utils.text import format_count_with_noun
 from airflow_handoff.doctor.finding import DoctorFinding
-from airflow_handoff.output import json_option, reserve_stdout
 
 _DATABASE_URL_VARIABLE = "AIRFLOW__DATABASE__SQL_ALCHEMY_CONN"
 

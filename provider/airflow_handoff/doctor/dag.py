@@ -41,7 +41,7 @@ def doctor_dag(dag_id: str = "handoff_doctor", **arguments: Any) -> DAG:
         # The success of list_items satisfies this trigger rule, so only the start check stops the task.
         probe = task(trigger_rule="none_failed_min_one_success", retries=0)(must_not_start)
         approval_task >> probe.expand(item=items)
-    return dag  # type: ignore[no-any-return]
+    return dag
 
 
 def check_worker(ti: Any = None) -> None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import importlib.metadata
 import platform
 
-from airflow_handoff._airflow.supervisor.config import HAS_COORDINATORS, read_json_option
-from airflow_handoff._airflow.supervisor.limits import Stub, read_stubs_by_queue
+from airflow_handoff._supervisor.config import HAS_COORDINATORS, read_json_option
+from airflow_handoff._supervisor.limits import Stub, read_stubs_by_queue
 from airflow_handoff.compat import settings
 from airflow_handoff.compat.secrets import read_link_keys
 from airflow_handoff.compat.versions import get_installed_versions

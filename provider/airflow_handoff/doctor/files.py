@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from airflow_handoff._airflow import connections
-from airflow_handoff._request import file_checks
+from airflow_handoff._request.files import file_checks
 from airflow_handoff._store import objects
 from airflow_handoff._store.read_pool import ReadPool
 from airflow_handoff.compat import settings

@@ -24,7 +24,7 @@ def check_guards_work() -> Iterator[DoctorFinding]:
     try:
         for name in ("middleware.marks", "middleware.records", "services.tasks.starts"):
             importlib.import_module(f"airflow_handoff.server.{name}")
-        from airflow_handoff._airflow.supervisor.serialization import dump_dag
+        from airflow_handoff._supervisor.serialization import dump_dag
 
         dag = _build_sample_dag(importlib.import_module(_OPERATORS))
         problems = list(_find_graph_problems(graph.read_graph(dump_dag(dag))))

@@ -12,8 +12,8 @@ from itertools import chain
 
 from airflow_handoff._airflow import routes
 from airflow_handoff._airflow.patches import PATCHES, Patch
-from airflow_handoff._airflow.supervisor.native import find_unmapped_bundles
-from airflow_handoff._airflow.supervisor.probe import find_incompatibilities
+from airflow_handoff._supervisor.native import find_unmapped_bundles
+from airflow_handoff._supervisor.probe import find_incompatibilities
 from airflow_handoff.compat.settings import get_boolean
 from airflow_handoff.doctor import deployment
 from airflow_handoff.doctor.finding import START_CHECK_REMEDY, UPGRADE_ADVICE, DoctorFinding

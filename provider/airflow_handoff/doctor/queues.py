@@ -12,7 +12,7 @@ import inspect
 from collections.abc import Mapping
 from typing import Any
 
-from airflow_handoff.suggestions import format_suggestion
+from airflow_handoff._utils.suggestions import format_suggestion
 
 
 def explain_unrouted_queue(queue: str, queues: Mapping[str, Any]) -> str:

@@ -11,21 +11,21 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from airflow_handoff._airflow.supervisor.config import (
+from airflow_handoff._process.leftovers import find_abandoned_processes
+from airflow_handoff._process.watchdog import ORPHAN_GRACE_SECONDS
+from airflow_handoff._supervisor.config import (
     get_custom_xcom_backend,
     get_state_store_backend,
     list_candidate_schemas,
 )
-from airflow_handoff._text import format_count_with_noun
+from airflow_handoff._utils.suggestions import format_suggestion
+from airflow_handoff._utils.text import format_count_with_noun
 from airflow_handoff.bundles.index import NOT_PACKED_ADVICE, NOT_PACKED_REASON, Catalogue
 from airflow_handoff.coordinators.languages import Language
 from airflow_handoff.coordinators.launch import UnsupportedSchema, apply_schema_policy
 from airflow_handoff.doctor import deployment
 from airflow_handoff.doctor.finding import DoctorFinding
 from airflow_handoff.doctor.queues import find_class_problem
-from airflow_handoff.process.leftovers import find_abandoned_processes
-from airflow_handoff.process.watchdog import ORPHAN_GRACE_SECONDS
-from airflow_handoff.suggestions import format_suggestion
 
 #: Maps a phrase in a coordinator's configuration error to a check code and advice.
 _PROBLEMS = (

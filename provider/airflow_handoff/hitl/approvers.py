@@ -8,7 +8,7 @@ from typing import Literal
 
 import msgspec
 
-from airflow_handoff._text import format_time_distance
+from airflow_handoff._utils.text import format_time_distance
 from airflow_handoff.hitl import CALLBACK_ID
 from airflow_handoff.hitl.policy import Rules, unfilled, unique_users
 from airflow_handoff.hitl.question import Respondent, Vote

@@ -14,7 +14,7 @@ from itertools import chain
 
 from pydantic import BaseModel, ConfigDict
 
-from airflow_handoff._text import format_count_with_noun
+from airflow_handoff._utils.text import format_count_with_noun
 from airflow_handoff.hitl.business_hours import BusinessHours
 from airflow_handoff.hitl.matching import assign_place
 from airflow_handoff.hitl.policy_fields import (

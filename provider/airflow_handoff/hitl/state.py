@@ -123,7 +123,7 @@ class TurnedAway(_FrozenModel):
 class FailedDelivery(_FrozenModel):
     """One message that one notifier could not deliver to one recipient.
 
-    :param notifier: The notifier's key, from ``_request/notifier_keys.py``.
+    :param notifier: The notifier's key, from ``_request/notifying/notifier_keys.py``.
     :param recipient: A user's ID or a shared address. Empty for all who get every event of the notifier.
     :param name: What the request page calls the recipient.
     :param is_approver: Whether the recipient gets the message only while they have a reason to answer.

@@ -9,7 +9,7 @@ from typing import Any, Literal
 
 import msgspec
 
-from airflow_handoff._text import abbreviate_names, shorten_text
+from airflow_handoff._utils.text import abbreviate_names, shorten_text
 from airflow_handoff.hitl import CALLBACK_ID, approvers
 from airflow_handoff.hitl.question import (
     COMMENT,

@@ -14,7 +14,7 @@ import jsonschema
 import referencing
 import referencing.exceptions
 
-from airflow_handoff._text import shorten_text
+from airflow_handoff._utils.text import shorten_text
 from airflow_handoff.hitl.fields import CANONICAL, Formats, Path, resolve_field_type, resolve_schema_type
 from airflow_handoff.hitl.fields.numbers import format_number, to_decimal
 from airflow_handoff.hitl.question import FormField

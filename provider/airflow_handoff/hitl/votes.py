@@ -8,7 +8,7 @@ from itertools import chain
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from airflow_handoff._text import format_actor
+from airflow_handoff._utils.text import format_actor
 from airflow_handoff.hitl.approvers import (
     compute_escalation_level,
     find_early_vote,

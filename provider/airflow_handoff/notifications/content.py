@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 from datetime import UTC, datetime, time
 from typing import TYPE_CHECKING, Any
 
-from airflow_handoff._text import capitalize_first
+from airflow_handoff._utils.text import capitalize_first
 from airflow_handoff.compat import secrets
 from airflow_handoff.hitl import PATCH_FIELDS, masking
 from airflow_handoff.hitl.approvers import join_with_and, list_users_at_level

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from airflow_handoff._text import abbreviate_names
+from airflow_handoff._utils.text import abbreviate_names
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.presentation.text import reveal_invisible, truncate_at_word
 from airflow_handoff.hitl.question import Respondent, Vote

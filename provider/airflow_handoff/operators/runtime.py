@@ -23,9 +23,10 @@ from datetime import UTC, datetime, timedelta  # noqa: E402
 from types import CodeType  # noqa: E402
 from typing import TYPE_CHECKING, Any, ClassVar  # noqa: E402
 
-from airflow_handoff._airflow.supervisor.config import read_json_option  # noqa: E402
-from airflow_handoff._airflow.supervisor.replies import Reply, build_error_reply  # noqa: E402
 from airflow_handoff._schema.keys import Call  # noqa: E402
+from airflow_handoff._supervisor.config import read_json_option  # noqa: E402
+from airflow_handoff._supervisor.replies import RuntimeReply, build_error_reply  # noqa: E402
+from airflow_handoff._utils.suggestions import format_suggestion  # noqa: E402
 from airflow_handoff.compat import comms, decimals  # noqa: E402
 from airflow_handoff.compat.errors import (  # noqa: E402
     AirflowException,
@@ -44,13 +45,12 @@ from airflow_handoff.coordinators.arguments import (  # noqa: E402
 )
 from airflow_handoff.coordinators.launch import CoordinatorMisconfigured, prepare_safely  # noqa: E402
 from airflow_handoff.exceptions import LaunchError  # noqa: E402
-from airflow_handoff.suggestions import format_suggestion  # noqa: E402
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
     from typing_extensions import Unpack
 
-    from airflow_handoff._airflow.supervisor.bridge import TaskBridge
+    from airflow_handoff._supervisor.bridge import TaskBridge
     from airflow_handoff.coordinators.base import SubprocessCoordinator
     from airflow_handoff.coordinators.run import Run, RunResult
     from airflow_handoff.operators.keywords import OperatorArguments
@@ -151,7 +151,7 @@ class ExternalRuntimeOperator(ReschedulableOperator):
         return bind_arguments(arguments)
 
     def _run_program(self, context: Context, resumed: tuple[str, Mapping[str, Any]] | None) -> Any:
-        from airflow_handoff._airflow.supervisor.bridge import TaskBridge
+        from airflow_handoff._supervisor.bridge import TaskBridge
         from airflow_handoff.coordinators.run import Run
 
         capture = _ResultCapture(TaskBridge(context["ti"], context.get("dag_run")), context)
@@ -174,7 +174,7 @@ class ExternalRuntimeOperator(ReschedulableOperator):
         context: Context,
         resumed: tuple[str, Mapping[str, Any]] | None,
     ) -> RunResult:
-        from airflow_handoff._airflow.supervisor.bridge import build_startup_details
+        from airflow_handoff._supervisor.bridge import build_startup_details
         from airflow_handoff.coordinators.forwarder import AirflowForwarder
         from airflow_handoff.coordinators.telemetry import RunTelemetry
 
@@ -219,7 +219,7 @@ class ExternalRuntimeOperator(ReschedulableOperator):
 
     def _convert_outcome(self, outcome: RunResult, capture: _ResultCapture) -> Any:
         """Convert the program's outcome into the equivalent return value or Airflow exception."""
-        from airflow_handoff._airflow.supervisor.bridge import amend_terminal_message
+        from airflow_handoff._supervisor.bridge import amend_terminal_message
 
         report = outcome.report
         body = outcome.body or {}
@@ -243,7 +243,7 @@ class ExternalRuntimeOperator(ReschedulableOperator):
         raise AirflowSkipException(f"The program reported {body.get('state')}.")
 
     def _suspend(self, message_type: str, report: Any, body: Mapping[str, Any], bridge: TaskBridge) -> None:
-        from airflow_handoff._airflow.supervisor.bridge import deserialize_value
+        from airflow_handoff._supervisor.bridge import deserialize_value
 
         method = str(report.next_method)
         if message_type == "DeferTask":
@@ -293,25 +293,25 @@ class _ResultCapture:
         #: Airflow takes the length of a result that other tasks expand over only from a return value.
         self._is_expanded_over = comms.is_expanded_over(ti)
 
-    def answer_request(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
+    def answer_request(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> RuntimeReply:
         """Handle a request. Errors are returned as replies."""
         message_type = type(model).__name__
         if message_type == "GetXCom" and model.key == Call.PARAMS:
-            from airflow_handoff._airflow.supervisor.bridge import serialize_value
+            from airflow_handoff._supervisor.bridge import serialize_value
 
             value = {"params": serialize_value(self._context["params"])}
-            return Reply({"type": "XComResult", "key": model.key, "value": value})
+            return RuntimeReply({"type": "XComResult", "key": model.key, "value": value})
         if message_type in ("SetXCom", "GetXCom", "DeleteXCom") and self._is_result(model):
             is_captured = self._is_expanded_over or not self._task.do_xcom_push
             if message_type == "SetXCom" and (is_captured or _can_return_unchanged(model.value)):
                 self.result = model.value
-                return Reply()
+                return RuntimeReply()
             self.push_result(request_id)
             if message_type == "SetXCom" and (error := self._push_outputs(model.value, request_id)):
                 return error
         return self.bridge.answer_request(model, request_id, carrier)
 
-    def _push_outputs(self, result: Any, request_id: int) -> Reply | None:
+    def _push_outputs(self, result: Any, request_id: int) -> RuntimeReply | None:
         """Apply ``multiple_outputs`` to a result that the operator cannot return, and return any error."""
         if not self._task.multiple_outputs:
             return None
@@ -320,7 +320,7 @@ class _ResultCapture:
         replies = (self._push_xcom(key, value, request_id) for key, value in result.items())
         return next((reply for reply in replies if reply.error), None)
 
-    def _push_xcom(self, key: str, value: Any, request_id: int) -> Reply:
+    def _push_xcom(self, key: str, value: Any, request_id: int) -> RuntimeReply:
         body = {"type": "SetXCom", "key": key, "value": value, **self._instance_key}
         return self.bridge.answer_request(self.parse_request(body), request_id, carrier=None)
 
@@ -331,7 +331,7 @@ class _ResultCapture:
 
     def return_value(self) -> Any:
         """Return the captured value in a form that Airflow can serialize."""
-        from airflow_handoff._airflow.supervisor.bridge import deserialize_value
+        from airflow_handoff._supervisor.bridge import deserialize_value
 
         if self._is_expanded_over and not _can_return_unchanged(self.result):
             return decimals.preserve_digits(deserialize_value(self.result))

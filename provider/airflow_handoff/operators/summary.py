@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING, Any, Literal
 from airflow.sdk import BaseOperator
 
 from airflow_handoff._arguments import effective, enforcement, mapping
-from airflow_handoff._request import arguments, dagchecks
+from airflow_handoff._outputs import outputs
+from airflow_handoff._outputs.references import ResultReference
 from airflow_handoff._request.errors import HumanRejected
+from airflow_handoff._request.parsing import arguments, dagchecks
 from airflow_handoff.compat import comms, standard
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.operators import outputs
-from airflow_handoff.operators.references import ResultReference
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -94,7 +94,7 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
 
         :raises HumanRejected: If there are too few and ``on_reject`` is ``"fail"``.
         """
-        from airflow_handoff._request import counting, skipping
+        from airflow_handoff._request.downstream import counting, skipping
 
         enforcement.assign_arguments(self, effective.get_enforced_arguments(self))
         # A cluster policy may have changed the attributes.
@@ -126,8 +126,8 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
 
     def _stop_work(self, context: Context, result: dict[str, Any], cause: str) -> None:
         """Act on a rejection, by failing or by skipping tasks."""
-        from airflow_handoff._request import skipping
-        from airflow_handoff.operators import rejections
+        from airflow_handoff._kinds import rejections
+        from airflow_handoff._request.downstream import skipping
 
         if self.on_reject == "fail":
             comms.push_result(context["ti"], result, self.log)

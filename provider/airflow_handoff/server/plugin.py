@@ -92,7 +92,7 @@ def callback_secret(ti: Any, key: str, map_index: int = -1) -> str:
 @jinja2.pass_context
 def result(context: Any, task_id: str, *path: str) -> Any:
     """Return the result of a request, or its keys. A reference in an f-string becomes a call of this."""
-    from airflow_handoff.operators.reading import ResultReader
+    from airflow_handoff._outputs.reading import ResultReader
 
     return ResultReader(context, task_id, path).read_for_template()
 

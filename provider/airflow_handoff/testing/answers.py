@@ -9,9 +9,9 @@ from typing import Annotated, Any, Literal
 
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationError, model_validator
 
+from airflow_handoff._utils.textfile import read_yaml
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.testing.script import ScriptedAnswer, called_back
-from airflow_handoff.textfile import read_yaml
 
 
 class AnswersUnreadable(HandoffError):

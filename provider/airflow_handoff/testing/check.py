@@ -8,8 +8,8 @@ from pathlib import Path
 
 import click
 
+from airflow_handoff._utils.output import json_option, reserve_stdout
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.output import json_option, reserve_stdout
 
 
 @click.command(

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any, TextIO
 import click
 import msgspec
 
+from airflow_handoff._utils.output import reserve_stdout
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.output import reserve_stdout
 from airflow_handoff.testing.script import (
     AnswerNotAccepted,
     AskedRequest,
@@ -25,7 +25,7 @@ from airflow_handoff.testing.script import (
 )
 
 if TYPE_CHECKING:
-    from airflow_handoff._lint.checks import DagFinding
+    from airflow_handoff._checks.checks import DagFinding
     from airflow_handoff.testing.human import FinishedRun, TaskKey
 EXIT_FAILED = 1
 EXIT_NO_ANSWER = 3

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, cast
 from pydantic_core import to_jsonable_python
 
 from airflow_handoff._airflow import dagtest, inprocess
-from airflow_handoff._lint.checks import DagFinding
+from airflow_handoff._checks.checks import DagFinding
 from airflow_handoff.exceptions import EnvironmentUnfit
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates, map_voters_to_delegators
 from airflow_handoff.hitl.fields.base import to_text

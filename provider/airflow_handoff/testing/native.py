@@ -12,14 +12,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow.inprocess import DagFileUnreadable
-from airflow_handoff._airflow.supervisor.native import get_import_timeout, is_native_dag_file
 from airflow_handoff._native.dags import build_dag, finalize_result
 from airflow_handoff._schema.envelopes import list_serialized_tasks, strip_envelopes, unwrap_mapping
+from airflow_handoff._supervisor.native import get_import_timeout, is_native_dag_file
+from airflow_handoff._utils.sdk_path import python_sdk_path
 from airflow_handoff.bundles import interpreters
 from airflow_handoff.coordinators.base import ExecutableCoordinator
 from airflow_handoff.coordinators.launch import Launch, read_native_dags
 from airflow_handoff.operators.runtime import RuntimeFunctionOperator, function_decorator
-from airflow_handoff.sdk_path import python_sdk_path
 from airflow_handoff.wire.limits import SCHEMA_VERSION
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from typing import Any
 from unittest import mock
 
-from airflow_handoff._request.notify import Notifications
+from airflow_handoff._request.notifying.notify import Notifications
 from airflow_handoff.hitl import transitions
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.notifications.base import EXPLAINED

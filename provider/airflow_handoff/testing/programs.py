@@ -6,7 +6,7 @@ import functools
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from airflow_handoff._airflow.supervisor.config import read_json_option, read_newest_schema_version
+from airflow_handoff._supervisor.config import read_json_option, read_newest_schema_version
 from airflow_handoff.coordinators.arguments import SCHEMA_WITH_ARGUMENTS
 from airflow_handoff.coordinators.launch import CoordinatorMisconfigured
 from airflow_handoff.doctor.queues import explain_unrouted_queue

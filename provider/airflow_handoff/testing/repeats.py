@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from airflow_handoff._text import abbreviate_names, format_count_with_noun
+from airflow_handoff._utils.text import abbreviate_names, format_count_with_noun
 
 _WORD = re.compile(r"[^\W\d_]+|\d+")
 

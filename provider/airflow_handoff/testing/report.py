@@ -12,16 +12,16 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from airflow_handoff._airflow import dagfiles
-from airflow_handoff._lint.checks import CHECKS, DagFinding, check_dag
-from airflow_handoff._lint.dag import CheckedDag
-from airflow_handoff._lint.explanation import (
+from airflow_handoff._checks.checks import CHECKS, DagFinding, check_dag
+from airflow_handoff._checks.dag import CheckedDag
+from airflow_handoff._checks.explanation import (
     explain_unguarded_input,
     format_explanation,
     serialize_explanation,
 )
-from airflow_handoff._text import format_count_with_noun
+from airflow_handoff._utils.suggestions import format_suggestion
+from airflow_handoff._utils.text import format_count_with_noun
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.suggestions import format_suggestion
 from airflow_handoff.testing import missing_modules
 from airflow_handoff.testing.repeats import Occurrence, merge_repeats
 

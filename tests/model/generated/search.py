@@ -34,7 +34,7 @@ def plans_for(seed, short=False):
 
 def without_skipping():
     """Return a context in which decisions skip nothing, so that only the start check stops a task."""
-    return mock.patch("airflow_handoff._request.skipping.skip_tasks", return_value=None)
+    return mock.patch("airflow_handoff._request.downstream.skipping.skip_tasks", return_value=None)
 
 
 def run(airflow, plan):

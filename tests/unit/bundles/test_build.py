@@ -9,13 +9,13 @@ import pytest
 from click.testing import CliRunner
 from tests.tools import require_tools
 
-from airflow_handoff._platforms import get_host_platform, read_program_platform
 from airflow_handoff._scaffold.starter import write_starter
+from airflow_handoff._utils.platforms import get_host_platform, read_program_platform
+from airflow_handoff._utils.sdk_path import sdk_sources
 from airflow_handoff.bundles import rust
 from airflow_handoff.bundles.index import BundleIndex, BundleNotFound
 from airflow_handoff.bundles.readers import read_executable
 from airflow_handoff.cli import handoff
-from airflow_handoff.sdk_path import sdk_sources
 
 SOURCES = {"go": "main.go", "rust": "src/main.rs", "python": "main.py"}
 RISCV_PROGRAM = b"\x7fELF\x02\x01\x01".ljust(16, b"\0") + b"\x02\0\xf3\0" + bytes(100)

@@ -13,11 +13,11 @@ import pytest
 from click.testing import CliRunner
 from tests.tools import require_tools
 
-from airflow_handoff._platforms import get_host_platform
+from airflow_handoff._utils.platforms import get_host_platform
+from airflow_handoff._utils.sdk_path import sdk_sources
 from airflow_handoff.bundles import rust
 from airflow_handoff.bundles.sdk_copies import read_sdk_version
 from airflow_handoff.cli import handoff
-from airflow_handoff.sdk_path import sdk_sources
 
 pytestmark = pytest.mark.slow
 

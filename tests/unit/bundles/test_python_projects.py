@@ -14,8 +14,8 @@ import pytest
 from click.testing import CliRunner
 
 from airflow_handoff._scaffold.starter import write_starter
+from airflow_handoff._utils.sdk_path import python_sdk_path
 from airflow_handoff.cli import handoff
-from airflow_handoff.sdk_path import python_sdk_path
 
 pytestmark = pytest.mark.slow
 

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 from tests.unit.capabilities.samples import DATA, subject
 
+from airflow_handoff._utils.textfile import load_yaml
 from airflow_handoff.capabilities import dimensions as module
 from airflow_handoff.capabilities.checks import check_manifest
 from airflow_handoff.capabilities.claims import Status, build_claims
@@ -21,7 +22,6 @@ from airflow_handoff.capabilities.dimensions import (
 from airflow_handoff.capabilities.document import read_document
 from airflow_handoff.capabilities.versions import parse_release
 from airflow_handoff.exceptions import CapabilitiesError
-from airflow_handoff.textfile import load_yaml
 
 LIST = Path(module.__file__).with_name("dimensions.yaml")
 

@@ -11,12 +11,12 @@ import yaml
 from click.testing import CliRunner
 from tests.unit.capabilities.samples import remove_padding
 
+from airflow_handoff._utils.textfile import load_yaml
 from airflow_handoff.capabilities.checks import RULES
 from airflow_handoff.capabilities.checks.proof import PROOF_RULES
 from airflow_handoff.capabilities.config import read_config
 from airflow_handoff.capabilities.evidence import evidence_text, parse_evidence
 from airflow_handoff.cli import handoff
-from airflow_handoff.textfile import load_yaml
 
 ROOT = Path(__file__).resolve().parents[3]
 PAGE = (ROOT / "docs" / "language-sdks/capability-manifests.md").read_text(encoding="utf-8")

@@ -194,7 +194,9 @@ def test_retry_is_bound_to_the_question_that_was_pending() -> None:
     """Otherwise it would approve a correction that the user has not seen."""
     operation = calls.decide_by_key("run-1", "review", True)
     operation.send(None)
-    assert operation.send(calls.Reply(425, {"digest": "before", "try_number": 1}, retry_after=0)).reason
+    assert operation.send(
+        calls.HttpResponse(425, {"digest": "before", "try_number": 1}, retry_after=0)
+    ).reason
     assert operation.send(None).json == {"approved": True, "data": {}, "digest": "before", "try_number": 1}
 
 
@@ -202,7 +204,7 @@ def test_early_answer_retries_are_limited() -> None:
     """The last server error is raised."""
     now = [0.0]
     operation = calls.decide_by_key("run-1", "review", True, retry_timeout=10, clock=lambda: now[0])
-    early = calls.Reply(425, {"detail": "still runs"}, retry_after=4)
+    early = calls.HttpResponse(425, {"detail": "still runs"}, retry_after=4)
     steps: list[object] = []
 
     def drive() -> None:

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from airflow_handoff.client.calls import Call, Reply, send_call
+from airflow_handoff.client.calls import Call, HttpResponse, send_call
 from airflow_handoff.client.errors import ClientError
 
 
 @pytest.mark.parametrize(
     ("reply", "advice"),
     [
-        (Reply(413, "<html>413 Request Entity Too Large</html>"), "client_max_body_size"),
-        (Reply(401, "<html>401 Authorization Required</html>"), "--token-command"),
-        (Reply(302, "", location="https://login.example.org/"), "--token-command"),
-        (Reply(401, {"detail": "Token Expired"}), "Token Expired (The token is missing"),
+        (HttpResponse(413, "<html>413 Request Entity Too Large</html>"), "client_max_body_size"),
+        (HttpResponse(401, "<html>401 Authorization Required</html>"), "--token-command"),
+        (HttpResponse(302, "", location="https://login.example.org/"), "--token-command"),
+        (HttpResponse(401, {"detail": "Token Expired"}), "Token Expired (The token is missing"),
     ],
 )
 def test_error_names_the_cause(reply, advice):

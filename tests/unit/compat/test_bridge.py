@@ -8,7 +8,7 @@ import pytest
 from airflow.sdk.bases.xcom import BaseXCom
 from airflow.sdk.execution_time import comms, task_runner, xcom
 
-from airflow_handoff._airflow.supervisor.bridge import TaskBridge
+from airflow_handoff._supervisor.bridge import TaskBridge
 
 KEPT = {"s3://one": [1, 2], "s3://two": "two"}
 

@@ -13,7 +13,7 @@ pytest.importorskip("airflow.providers.git", reason="programs in a Git bundle ne
 
 from airflow.dag_processing.bundles import manager
 
-from airflow_handoff._airflow.supervisor.dagbundles import open_dag_bundle
+from airflow_handoff._supervisor.dagbundles import open_dag_bundle
 
 pytestmark = pytest.mark.slow
 

@@ -10,7 +10,7 @@ import pytest
 from airflow.sdk import DAG, Asset, task, task_group
 from airflow.serialization import serialized_objects
 
-from airflow_handoff._airflow.supervisor.limits import (
+from airflow_handoff._supervisor.limits import (
     list_ignored_options,
     read_stubs_by_queue,
     read_task_options,

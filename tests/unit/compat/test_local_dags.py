@@ -11,7 +11,7 @@ import pytest
 from tests.unit.sdks.programs import reporting
 
 from airflow_handoff._airflow.inprocess import DagFileUnreadable
-from airflow_handoff.sdk_path import python_sdk_path
+from airflow_handoff._utils.sdk_path import python_sdk_path
 from airflow_handoff.testing.native import load_native_dags
 
 EXAMPLE = python_sdk_path().parent / "examples" / "sales.py"

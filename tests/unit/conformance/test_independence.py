@@ -9,11 +9,11 @@ import pytest
 import yaml
 from tests.unit.conformance.miniatures import REFERENCE, manifest_line, write
 
+from airflow_handoff._utils.sdk_path import python_sdk_path
 from airflow_handoff.capabilities.dimensions import load_known_dimensions
 from airflow_handoff.conformance.case import load_cases
 from airflow_handoff.conformance.session import run_conformance_suite
 from airflow_handoff.conformance.target import TASKS
-from airflow_handoff.sdk_path import python_sdk_path
 
 #: The tasks that an SDK can implement without any optional feature.
 BASIC_TASKS = r"succeed|fail|identity|sleep|arguments|(xcom|return|variable|connection|log)\w*"

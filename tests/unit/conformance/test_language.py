@@ -16,12 +16,12 @@ from tests.tools import require_tools
 from tests.unit.conformance.projects import ROOT, run
 
 from airflow_handoff._scaffold.language import build_scaffold_files
+from airflow_handoff._utils.sdk_path import python_sdk_path
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.conformance.case import Holdings
 from airflow_handoff.conformance.runner import make_target
 from airflow_handoff.conformance.target import TASKS
 from airflow_handoff.conformance.trial import run_single_task
-from airflow_handoff.sdk_path import python_sdk_path
 
 FILES = [
     "sdks/cpp/capabilities.yaml",

@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
+from airflow_handoff._utils.sdk_path import python_sdk_path
 from airflow_handoff.conformance.case import load_cases
 from airflow_handoff.conformance.expectations import list_unmet_expectations
 from airflow_handoff.conformance.record import RunRecord
 from airflow_handoff.conformance.startup import PARSE_REQUEST
-from airflow_handoff.sdk_path import python_sdk_path
 
 TARGET = Path(__file__).resolve().parents[3] / "sdks" / "python" / "conformance" / "target.py"
 ANSWER = f"""

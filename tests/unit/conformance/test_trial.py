@@ -140,7 +140,7 @@ def test_invalid_arguments_exit_with_2(tmp_path):
 
 def test_program_gets_the_settings_that_a_coordinator_passes(monkeypatch):
     """Airflow's Java SDK throws without the retention of task state."""
-    from airflow_handoff._airflow.supervisor.config import build_settings_environment
+    from airflow_handoff._supervisor.config import build_settings_environment
 
     settings = build_settings_environment()
     environment = make_target([sys.executable]).environment

@@ -17,14 +17,14 @@ from typing import Any
 import psutil
 import pytest
 
-from airflow_handoff._airflow.supervisor.config import read_newest_schema_version
+from airflow_handoff._process import Host
+from airflow_handoff._supervisor.config import read_newest_schema_version
 from airflow_handoff.compat.versions import (
     HAS_COORDINATORS,
     HAS_REPORTED_TIMEOUT,
     HAS_TERMINATION_RECEIPT,
     HAS_WARM_SHUTDOWN,
 )
-from airflow_handoff.process import Host
 
 pytestmark = [
     pytest.mark.slow,
@@ -739,7 +739,7 @@ def test_reason_for_a_retry_is_masked(stage: Any) -> None:
 
 def test_process_limit(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     """If the watchdog cannot start, the task fails with a logged reason and leaks no descriptors."""
-    from airflow_handoff.process import host
+    from airflow_handoff._process import host
 
     def refuse(*args: Any, **kwargs: Any) -> None:
         raise BlockingIOError(errno.EAGAIN, "Resource temporarily unavailable")
@@ -756,7 +756,7 @@ def test_process_limit(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_log_write_errors_do_not_fail_the_task(monkeypatch: pytest.MonkeyPatch) -> None:
     """A full disk only loses the log line."""
-    from airflow_handoff._airflow.supervisor import logs
+    from airflow_handoff._supervisor import logs
 
     class Full:
         """A logger on a full disk."""

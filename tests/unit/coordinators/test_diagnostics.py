@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from airflow_handoff._process import host
 from airflow_handoff.compat.versions import HAS_COORDINATORS
-from airflow_handoff.process import host
 
 pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on")
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from airflow_handoff._airflow.supervisor.import_errors import relocate_errors
+from airflow_handoff._supervisor.import_errors import relocate_errors
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from airflow_handoff._airflow.supervisor.native import get_import_timeout
+from airflow_handoff._supervisor.native import get_import_timeout
 from airflow_handoff.coordinators.launch import read_native_dags
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from tests.unit.sdks import programs
 
-from airflow_handoff._airflow.supervisor import masking
+from airflow_handoff._supervisor import masking
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 
 pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on")

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import yaml
 
-from airflow_handoff.sdk_path import python_sdk_path
+from airflow_handoff._utils.sdk_path import python_sdk_path
 
 pytestmark = pytest.mark.slow
 

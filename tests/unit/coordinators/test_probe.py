@@ -8,7 +8,7 @@ import re
 import pytest
 from airflow.sdk.execution_time.supervisor import ActivitySubprocess
 
-from airflow_handoff._airflow.supervisor.probe import SUPERVISOR_API, check_supervisor_api
+from airflow_handoff._supervisor.probe import SUPERVISOR_API, check_supervisor_api
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.exceptions import EnvironmentUnfit
 
@@ -17,11 +17,11 @@ pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="Coordinators requi
 
 def test_probe_covers_every_member_in_use() -> None:
     """Every inherited member that is read, written or overridden is probed."""
-    from airflow_handoff._airflow.supervisor import task
+    from airflow_handoff._supervisor import task
 
     source = inspect.getsource(task)
     used = set(re.findall(r"(?:self\.|def )(\w+)", source)) & set(dir(ActivitySubprocess))
-    used |= set(re.findall(r"\b_supervisor\.(\w+)", source))
+    used |= set(re.findall(r"(?<![\w.])_supervisor\.(\w+)", source))
     assert "_exit_code" in used
     assert used <= {re.split("[.:]", entry.partition("(")[0])[-1] for entry in SUPERVISOR_API}
 

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 from tests.unit.sdks import programs
 
-from airflow_handoff._airflow.supervisor.config import SCHEMA_WITH_ARGUMENTS, read_newest_schema_version
+from airflow_handoff._supervisor.config import SCHEMA_WITH_ARGUMENTS, read_newest_schema_version
 
 pytestmark = [
     pytest.mark.slow,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from airflow_handoff._airflow.supervisor import config
+from airflow_handoff._supervisor import config
 from airflow_handoff.coordinators.launch import Launch
 
 FIRST, SECOND, THIRD = "2026-06-16", "2026-10-30", "2026-12-01"
@@ -48,7 +48,7 @@ def test_translator_is_not_loaded(stage, monkeypatch, schema):
 @pytest.mark.parametrize(("field", "state"), [("task_id", "failed"), ("value_schema", "success")])
 def test_an_argument_that_loses_a_field_fails_the_task(stage, monkeypatch, field, state):
     """No schema removes one yet. With a field that selects an element, the program would read another."""
-    from airflow_handoff._airflow.supervisor.task import TaskSupervisor
+    from airflow_handoff._supervisor.task import TaskSupervisor
 
     serialize = TaskSupervisor._serialize_response
 

@@ -67,7 +67,7 @@ def task(request: pytest.FixtureRequest, language: str, stage: Any) -> Any:
 @pytest.fixture
 def bind(monkeypatch: pytest.MonkeyPatch) -> Any:
     """Adds arguments to the startup details, as the schema after 2026-06-16 has them."""
-    from airflow_handoff._airflow.supervisor.task import TaskSupervisor
+    from airflow_handoff._supervisor.task import TaskSupervisor
 
     begin = TaskSupervisor.start_task
 

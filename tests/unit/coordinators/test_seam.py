@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from airflow_handoff._airflow.supervisor.workload import Workload
+from airflow_handoff._supervisor.workload import Workload
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.exceptions import EnvironmentUnfit
 
@@ -181,7 +181,7 @@ def test_get_xcom_matches_airflow_handler(stage: Any, key: str) -> None:
     from airflow.sdk.execution_time.request_handlers import handle_get_xcom
     from tests.unit.coordinators.conftest import httpx
 
-    from airflow_handoff._airflow.supervisor.task import TaskSupervisor
+    from airflow_handoff._supervisor.task import TaskSupervisor
 
     urls: list[Any] = []
     transport = httpx.MockTransport(lambda request: urls.append(request.url) or stage.api(request))

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from airflow_handoff._airflow.supervisor import config, limits
+from airflow_handoff._supervisor import config, limits
 from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_REGIONS
 from airflow_handoff.coordinators.base import SubprocessCoordinator
 from airflow_handoff.coordinators.launch import Launch

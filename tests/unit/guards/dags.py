@@ -6,7 +6,7 @@ import warnings
 
 from airflow.sdk import DAG, task, task_group
 
-from airflow_handoff._airflow.supervisor.serialization import dump_dag
+from airflow_handoff._supervisor.serialization import dump_dag
 from airflow_handoff.hitl.guards import graph
 from airflow_handoff.operators.hitl import ApprovalOperator
 

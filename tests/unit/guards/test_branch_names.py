@@ -8,8 +8,8 @@ import pytest
 from airflow.sdk import TaskGroup
 from tests.unit.guards.dags import ask, parsed, step
 
-from airflow_handoff._airflow.supervisor.serialization import dump_dag
 from airflow_handoff._schema.envelopes import list_serialized_tasks
+from airflow_handoff._supervisor.serialization import dump_dag
 from airflow_handoff.hitl.guards.evidence import infer_rejection_routing
 from airflow_handoff.hitl.guards.graph import read_graph
 from airflow_handoff.hitl.task_rules import RECORD_FIELD

@@ -9,7 +9,7 @@ from airflow.providers.standard.operators.python import BranchPythonOperator
 from airflow.sdk import DAG
 from tests.unit.guards.dags import ONE, ask, step
 
-from airflow_handoff._airflow.supervisor.serialization import dump_dag
+from airflow_handoff._supervisor.serialization import dump_dag
 from airflow_handoff.hitl.guards.edits import OtherVersion, find_new_paths
 from airflow_handoff.hitl.guards.graph import Graph
 from airflow_handoff.operators.hitl import ApprovalSummaryOperator

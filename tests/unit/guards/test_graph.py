@@ -8,7 +8,7 @@ import pytest
 from airflow.sdk import BaseOperator, task
 from tests.unit.guards.dags import ask, ask_each, each, graph_of, parsed, review_each, step
 
-from airflow_handoff._airflow.supervisor.serialization import dump_dag
+from airflow_handoff._supervisor.serialization import dump_dag
 from airflow_handoff.hitl.guards import graph
 from airflow_handoff.operators import hitl
 from airflow_handoff.operators.callback import ExternalCallbackOperator

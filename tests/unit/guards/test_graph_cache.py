@@ -9,8 +9,8 @@ from unittest import mock
 import pytest
 from tests.unit.guards.dags import ask, parsed, step
 
-from airflow_handoff._airflow.supervisor.serialization import dump_dag
 from airflow_handoff._store import dags
+from airflow_handoff._supervisor.serialization import dump_dag
 from airflow_handoff.hitl.guards.branches import find_branches
 from airflow_handoff.hitl.guards.edits import OtherVersion, find_new_paths
 from airflow_handoff.hitl.guards.evidence import find_tasks_stopped_by_rejection

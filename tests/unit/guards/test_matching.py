@@ -6,7 +6,7 @@ import pytest
 from airflow.sdk import task
 from tests.unit.guards.dags import ONE, ask, ask_each, each, group, parsed, review_each, step
 
-from airflow_handoff._request.expansion import build_index_matcher
+from airflow_handoff._request.downstream.expansion import build_index_matcher
 from airflow_handoff._schema.formats import FormatTooNew
 from airflow_handoff.hitl.guards.routing import ItemMatches, Routing
 from airflow_handoff.operators.hitl import ApprovalOperator

@@ -8,8 +8,8 @@ import pytest
 from tests.unit.guards.dags import ask_each, each, parsed, step
 from tests.unit.operators.conversations import reorder_keys
 
-from airflow_handoff._airflow.supervisor.serialization import dump_dag
 from airflow_handoff._schema.formats import FormatTooNew
+from airflow_handoff._supervisor.serialization import dump_dag
 from airflow_handoff.hitl.guards.edits import OtherVersion
 from airflow_handoff.hitl.guards.evidence import Evidence, InstanceDecision
 from airflow_handoff.hitl.guards.graph import read_graph

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from tests.unit.guards.dags import ONE, ask, ask_each, each, group, parsed, review_each, step
 
-from airflow_handoff._airflow.supervisor.serialization import dump_dag
-from airflow_handoff._request.expansion import build_index_matcher
+from airflow_handoff._request.downstream.expansion import build_index_matcher
+from airflow_handoff._supervisor.serialization import dump_dag
 from airflow_handoff.hitl.guards import graph
 from airflow_handoff.hitl.guards.evidence import MARKED, NOT_ASKED, UNRECORDED, Evidence, InstanceDecision
 from airflow_handoff.hitl.guards.routing import ItemMatches, Routing

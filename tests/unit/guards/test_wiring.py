@@ -1,4 +1,4 @@
-"""Slips in a Dag are errors, and a rejection or a correction is not overruled. Honest Dags are unaffected."""
+"""Some findings fail the task, and no rejection or correction is overruled. Honest Dags are unaffected."""
 
 from __future__ import annotations
 
@@ -270,7 +270,7 @@ def ask_in_group(default_args):
         ask_each(["A"])
 
 
-SLIPS = {
+ERRORS = {
     "attribute": lambda: ask_with_attribute({"required_approvals": 2}),
     "assignees": lambda: ask_with_attribute({"assigned_users": ["ada"]}),
     "weaker argument": lambda: ask_with_attribute({"required_approvals": 2}, required_approvals=1),
@@ -292,9 +292,9 @@ def start(driver, build):
     return driver.start(request, map_index=0 if request.is_mapped else -1)
 
 
-@pytest.mark.parametrize("name", SLIPS)
+@pytest.mark.parametrize("name", ERRORS)
 def test_ignored_restriction_fails_before_asking(driver, name):
-    outcome = start(driver, SLIPS[name])
+    outcome = start(driver, ERRORS[name])
     assert (outcome.state, driver.supervisor.xcoms.keys() & {("ask", -1, "return_value")}) == (
         "failed",
         set(),
@@ -310,7 +310,7 @@ def test_ignored_restriction_fails_before_asking(driver, name):
         lambda: ask_with_attribute({"assigned_users": ["ada"]}, assigned_users=["bob"]),
         lambda: ask(default_args={"group": "finance", "remind_afer": HOUR, "required_approval": 1}),
         lambda: HITLEntryOperator(task_id="ask", subject="Why?", default_args={"required_approval": 2}),
-        lambda: ignore_findings(SLIPS["default"](), "misspelled-default"),
+        lambda: ignore_findings(ERRORS["default"](), "misspelled-default"),
     ],
     ids=["stricter argument", "other assignees", "no restriction", "form", "silenced"],
 )
@@ -325,5 +325,5 @@ def test_cluster_policy_can_approve_beside_an_unconnected_task(driver):
 def test_request_that_is_already_pending_finishes(driver):
     """The standard provider's operator has opened it, so it has no state."""
     assert (
-        driver.resume_with(get_task(SLIPS["default"]), {"event": build_event("Approve")}).state == "success"
+        driver.resume_with(get_task(ERRORS["default"]), {"event": build_event("Approve")}).state == "success"
     )

@@ -10,14 +10,14 @@ from airflow.sdk import DAG, Param
 from hypothesis import given
 from hypothesis import strategies as st
 
-from airflow_handoff._request.arguments import (
+from airflow_handoff._request.approvers.assignees import parse_users
+from airflow_handoff._request.parsing.arguments import (
     is_literal,
     parse_duration,
     to_string_list,
     validate_approval_key,
 )
-from airflow_handoff._request.assignees import parse_users
-from airflow_handoff._request.literals import check_literals
+from airflow_handoff._request.parsing.literals import check_literals
 from airflow_handoff._request.questions import build_question
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.question import Respondent

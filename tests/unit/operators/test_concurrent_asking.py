@@ -217,7 +217,7 @@ def test_threads_that_change_their_order_get_their_own_answers(driver, monkeypat
 
 def test_a_lone_thread_with_a_timestamp_waits_once_for_each_answer(driver, monkeypatch, waits):
     """No call ever matches exactly."""
-    monkeypatch.setattr("airflow_handoff.operators.replaying._MATCH_SECONDS", 0.01)
+    monkeypatch.setattr("airflow_handoff._kinds.replaying._MATCH_SECONDS", 0.01)
     clock = itertools.count()
 
     def run_tool():
@@ -231,7 +231,7 @@ def test_a_lone_thread_with_a_timestamp_waits_once_for_each_answer(driver, monke
 
 def test_a_lone_thread_with_changing_form_values_waits_once_for_each_answer(driver, monkeypatch, waits):
     """The initial values of a named call may change."""
-    monkeypatch.setattr("airflow_handoff.operators.replaying._MATCH_SECONDS", 0.01)
+    monkeypatch.setattr("airflow_handoff._kinds.replaying._MATCH_SECONDS", 0.01)
     clock = itertools.count()
 
     def run_tool():

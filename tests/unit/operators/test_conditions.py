@@ -12,7 +12,7 @@ import pytest
 from airflow.sdk import DAG
 from dev.harness import SUSPENDED
 
-from airflow_handoff._lint import checks
+from airflow_handoff._checks import checks
 from airflow_handoff.decorators import Question, task
 from airflow_handoff.operators.hitl import ApprovalOperator
 
@@ -157,8 +157,8 @@ def test_parsing_loads_no_checks_and_the_checks_load_no_guards():
     code = (
         "import sys, airflow_handoff.operators.hitl, airflow_handoff._request.runner;"
         "before = {*sys.modules};"
-        "import airflow_handoff._lint.checks; print(*{*sys.modules} - before)"
+        "import airflow_handoff._checks.checks; print(*{*sys.modules} - before)"
     )
     added = subprocess.check_output([sys.executable, "-c", code], text=True).split()
-    assert "airflow_handoff._lint.checks" in added
+    assert "airflow_handoff._checks.checks" in added
     assert not [name for name in added if "guards" in name or "serializ" in name]

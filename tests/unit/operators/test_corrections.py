@@ -13,8 +13,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from pydantic import BaseModel, Field, SecretStr, create_model
 
-from airflow_handoff._request.arguments import build_form_fields, collect_errors
-from airflow_handoff._results import corrections, modelform
+from airflow_handoff._request.parsing.arguments import build_form_fields, collect_errors
+from airflow_handoff._results import corrections
+from airflow_handoff._results.forms import modelform
 from airflow_handoff.hitl.values import describe_input_errors
 
 NOON = datetime(2027, 1, 15, 12, tzinfo=UTC)

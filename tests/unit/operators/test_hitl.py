@@ -570,7 +570,7 @@ def test_rejection_in_a_mapped_group_waits_for_expansion(driver: Driver) -> None
 
 def test_rejection_fails_if_it_cannot_skip(driver: Driver, monkeypatch: pytest.MonkeyPatch) -> None:
     """If the instance is not created in time, failing keeps it from running."""
-    monkeypatch.setattr("airflow_handoff._request.skipping.EXPANSION_WAIT_SECONDS", 0.0)
+    monkeypatch.setattr("airflow_handoff._request.downstream.skipping.EXPANSION_WAIT_SECONDS", 0.0)
     driver.supervisor.counts["each.work", 1] = 0
     done = driver.answer(mapped_group().get_task("each.ask"), "Reject", map_index=1)
     assert done.state == "failed"

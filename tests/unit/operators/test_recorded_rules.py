@@ -10,7 +10,7 @@ import pytest
 from tests.unit.operators.site_settings import HOUR, SUBJECTS, build_task, list_ways
 from tests.unit.operators.test_site_settings import ROOT, start
 
-from airflow_handoff._airflow.supervisor.serialization import dump_dag
+from airflow_handoff._supervisor.serialization import dump_dag
 from airflow_handoff.hitl.guards import forecast
 from airflow_handoff.hitl.guards.graph import UnreadableDag, read_graph
 from airflow_handoff.hitl.presentation.next_steps import describe_forecasts

@@ -11,7 +11,7 @@ from airflow.models.taskinstance import TaskInstance
 from airflow.sdk import DAG, task
 from airflow.ti_deps.dep_context import DepContext
 
-from airflow_handoff._airflow.supervisor.serialization import DagSerialization
+from airflow_handoff._supervisor.serialization import DagSerialization
 from airflow_handoff.compat.versions import HAS_RESCHEDULE_FOR_ALL_TASKS
 from airflow_handoff.operators.runtime import ExternalRuntimeOperator
 

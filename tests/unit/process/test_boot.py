@@ -13,8 +13,8 @@ from typing import Any
 
 import psutil
 
-from airflow_handoff.process import Host, Phase
-from airflow_handoff.process.boot import WatchdogBoot
+from airflow_handoff._process import Host, Phase
+from airflow_handoff._process.boot import WatchdogBoot
 
 
 class Deaf:
@@ -65,7 +65,7 @@ def test_watchdog_exits_when_task_is_killed(tmp_path: Path) -> None:
     said = tmp_path / "pid"
     script = (
         "import pathlib, sys, time\n"
-        "from airflow_handoff.process.boot import WatchdogBoot\n"
+        "from airflow_handoff._process.boot import WatchdogBoot\n"
         "boot = WatchdogBoot()\n"
         "path = pathlib.Path(sys.argv[1])\n"
         "path.with_suffix('.new').write_text(str(boot.process.pid))\n"

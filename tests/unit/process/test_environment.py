@@ -1,6 +1,6 @@
 """Test the environment of a program."""
 
-from airflow_handoff.process import build_allowed_environment
+from airflow_handoff._process import build_allowed_environment
 
 HOST = {
     "PATH": "/bin",

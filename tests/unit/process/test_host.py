@@ -20,10 +20,10 @@ from typing import Any
 import psutil
 import pytest
 
+from airflow_handoff._process import Host, Phase
+from airflow_handoff._process import host as host_module
+from airflow_handoff._process import listeners as listeners_module
 from airflow_handoff.exceptions import LaunchError
-from airflow_handoff.process import Host, Phase
-from airflow_handoff.process import host as host_module
-from airflow_handoff.process import listeners as listeners_module
 
 pytestmark = pytest.mark.slow
 
@@ -295,7 +295,7 @@ def test_watchdog_is_reaped_after_failed_setup(monkeypatch: pytest.MonkeyPatch) 
         raise OSError(errno.EMFILE, "Too many open files")
 
     monkeypatch.setattr(subprocess, "Popen", remember)
-    monkeypatch.setattr("airflow_handoff.process.host.Listeners", broken)
+    monkeypatch.setattr("airflow_handoff._process.host.Listeners", broken)
     with pytest.raises(LaunchError, match="Too many open files"):
         Stage()
     (watchdog,) = guards

@@ -5,7 +5,7 @@ import socket
 
 import pytest
 
-from airflow_handoff.process.peers import (
+from airflow_handoff._process.peers import (
     Address,
     Connection,
     count_unread_bytes,

@@ -11,7 +11,7 @@ from types import SimpleNamespace
 import psutil
 import pytest
 
-from airflow_handoff.process import Host, Phase, boot, build_allowed_environment, watchdog
+from airflow_handoff._process import Host, Phase, boot, build_allowed_environment, watchdog
 
 HIDE_LINUX = """
 import builtins, os, sys

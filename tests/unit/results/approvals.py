@@ -8,7 +8,7 @@ from types import SimpleNamespace
 from airflow.sdk import DAG, task
 from dev.harness import SUSPENDED, build_event
 
-from airflow_handoff._request import uploads
+from airflow_handoff._request.files import uploads
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.state import RequestState, ShownResult
 from airflow_handoff.hitl.tables.review import TableReview

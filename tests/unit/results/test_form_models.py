@@ -28,7 +28,7 @@ from tests.tiers import list_seeds
 from tests.unit.operators.conversations import AskingRun
 from tests.unit.results.row_types import ModelType, published
 
-from airflow_handoff._results import form_secrets
+from airflow_handoff._results.forms import form_secrets
 from airflow_handoff.compat import comms
 from airflow_handoff.decorators import Question, ask
 from airflow_handoff.exceptions import InvalidQuestion

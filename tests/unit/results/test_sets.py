@@ -10,8 +10,9 @@ import pytest
 from pydantic import BaseModel, RootModel
 from tests.unit.results.approvals import Approval
 
-from airflow_handoff._results import modelform, values
-from airflow_handoff._results.modelform import to_form_value
+from airflow_handoff._results import values
+from airflow_handoff._results.forms import modelform
+from airflow_handoff._results.forms.modelform import to_form_value
 from airflow_handoff._results.values import to_jsonable
 
 LABELS = list(string.ascii_lowercase)

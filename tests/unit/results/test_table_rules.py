@@ -7,8 +7,8 @@ from dev.invoices import Invoice
 from pydantic import BaseModel, ConfigDict, Field, model_validator
 from tests.unit.results.approvals import Approval
 
+from airflow_handoff._kinds import function_requests
 from airflow_handoff.decorators import Question
-from airflow_handoff.operators import function_requests
 
 
 class Line(BaseModel):

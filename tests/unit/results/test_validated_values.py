@@ -13,7 +13,7 @@ from dev.harness import SUSPENDED, build_event
 from pydantic import AfterValidator, BaseModel, model_validator
 from tests.unit.results.approvals import Approval
 
-from airflow_handoff._results.validated import NOTHING, find_change
+from airflow_handoff._results.forms.validated import NOTHING, find_change
 from airflow_handoff.decorators import Question, ask
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import PATCH_FIELDS

@@ -13,7 +13,7 @@ from pathlib import Path
 from tests.tools import require_tools, skip_or_fail
 
 from airflow_handoff._scaffold.starter import write_starter
-from airflow_handoff.sdk_path import python_sdk_path, sdk_sources
+from airflow_handoff._utils.sdk_path import python_sdk_path, sdk_sources
 
 SOURCES = Path(__file__).resolve().parents[2] / "languages"
 

@@ -12,9 +12,9 @@ import pytest
 from click.testing import CliRunner
 
 from airflow_handoff._scaffold.starter import write_starter
+from airflow_handoff._utils.sdk_path import python_sdk_path
 from airflow_handoff.conformance import run_cli
 from airflow_handoff.exceptions import ConformanceError
-from airflow_handoff.sdk_path import python_sdk_path
 from airflow_handoff.testing.native import load_native_dags
 
 STUB = """

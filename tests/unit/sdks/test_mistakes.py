@@ -12,8 +12,8 @@ import pytest
 from tests.tools import require_tools
 
 from airflow_handoff._scaffold.starter import write_go_module
+from airflow_handoff._utils.sdk_path import python_sdk_path
 from airflow_handoff.compat.versions import HAS_COORDINATORS
-from airflow_handoff.sdk_path import python_sdk_path
 
 pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="once is enough: with the newest Airflow")
 

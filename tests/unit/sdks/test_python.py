@@ -14,8 +14,8 @@ from pathlib import Path
 import pytest
 import yaml
 
+from airflow_handoff._utils.sdk_path import python_sdk_path
 from airflow_handoff.exceptions import EnvironmentUnfit
-from airflow_handoff.sdk_path import python_sdk_path
 
 ROOT = Path(__file__).resolve().parents[3]
 SDK = ROOT / "sdks" / "python"
@@ -29,8 +29,8 @@ def test_an_editable_install_finds_the_source_tree():
 
 def test_missing_sdk_error(monkeypatch, tmp_path):
     """The error names both locations that were searched."""
-    monkeypatch.setattr("airflow_handoff.sdk_path._PACKAGE_DIR", tmp_path)
-    monkeypatch.setattr("airflow_handoff.sdk_path._SDKS_DIR", tmp_path)
+    monkeypatch.setattr("airflow_handoff._utils.sdk_path._PACKAGE_DIR", tmp_path)
+    monkeypatch.setattr("airflow_handoff._utils.sdk_path._SDKS_DIR", tmp_path)
     with pytest.raises(EnvironmentUnfit, match="reinstall Handoff"):
         python_sdk_path()
 
@@ -46,7 +46,7 @@ def test_the_wheel_of_the_provider_runs_tasks_without_the_checkout(tmp_path):
         archive.extractall(tmp_path / "site")
     source = (
         "import importlib.util as u; import sys; sys.path.insert(0, sys.argv[1]); "
-        "from airflow_handoff.sdk_path import python_sdk_path as p; print(p())"
+        "from airflow_handoff._utils.sdk_path import python_sdk_path as p; print(p())"
     )
     found = subprocess.run(
         [sys.executable, "-S", "-c", source, str(tmp_path / "site")],
@@ -78,7 +78,7 @@ def test_the_installed_wheel_starts_a_task(tmp_path, monkeypatch):
     install = [python, "-m", "pip", "install", "-q", "--no-deps", "--no-index", wheel]
     done = subprocess.run(install, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
-    source = "from airflow_handoff.sdk_path import python_sdk_path as path; print(path())"
+    source = "from airflow_handoff._utils.sdk_path import python_sdk_path as path; print(path())"
     found = subprocess.run([python, "-I", "-c", source], capture_output=True, text=True, check=True)
     installed = found.stdout.strip()
     assert Path(installed).is_relative_to((tmp_path / "venv").resolve())

@@ -11,8 +11,8 @@ import pytest
 from tests.tools import require_tools
 
 from airflow_handoff._scaffold.starter import LANGUAGES, write_starter
+from airflow_handoff._utils.sdk_path import python_sdk_path, sdk_sources
 from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_NATIVE_DAGS
-from airflow_handoff.sdk_path import python_sdk_path, sdk_sources
 
 TEST_COMMANDS = {
     "python": [sys.executable, "-m", "pytest"],

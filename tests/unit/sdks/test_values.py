@@ -9,8 +9,8 @@ from decimal import Decimal
 import pytest
 from tests.unit.sdks import value_table
 
+from airflow_handoff._utils.sdk_path import python_sdk_path
 from airflow_handoff.compat.versions import HAS_COORDINATORS
-from airflow_handoff.sdk_path import python_sdk_path
 
 pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="uses the serializer of the task SDK")
 

@@ -12,7 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from tests.unit.wire.vectors import WELL_FORMED, Vector
 
-from airflow_handoff._airflow.supervisor.config import read_newest_schema_version
+from airflow_handoff._supervisor.config import read_newest_schema_version
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.wire.limits import MAX_NESTING_DEPTH
 from airflow_handoff.wire.messages import (

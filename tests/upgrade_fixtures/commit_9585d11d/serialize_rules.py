@@ -5,8 +5,8 @@ from datetime import timedelta
 from pathlib import Path
 
 from airflow.sdk import DAG, BaseOperator
-
 from airflow_handoff._airflow.supervisor.serialization import dump_dag
+
 from airflow_handoff.compat.versions import get_airflow_version
 from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalSummaryOperator, Group
 

@@ -12,13 +12,12 @@ import tempfile
 from importlib.metadata import version
 from pathlib import Path
 
+from airflow_handoff.sdk_path import python_sdk_path
 from dev.stack import ROOT, Stack
 from tests.system.languages import run
 from tests.upgrade_fixtures.dump import dump
 from tests.upgrade_fixtures.v0_5_0 import record as results
 from tests.upgrade_fixtures.v0_6_0 import record as previous
-
-from airflow_handoff.sdk_path import python_sdk_path
 
 HERE = Path(__file__).parent
 BUNDLES = HERE / "bundles"

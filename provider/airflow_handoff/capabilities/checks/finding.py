@@ -7,13 +7,13 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
+from airflow_handoff._utils.suggestions import find_closest_match
 from airflow_handoff.capabilities.dimensions import DimensionList
 from airflow_handoff.capabilities.document import Document
 from airflow_handoff.capabilities.evidence import Evidence
 from airflow_handoff.capabilities.locate import BuildFile
 from airflow_handoff.capabilities.modes import group_by_entry_and_mode
 from airflow_handoff.capabilities.names import find_name_mistake
-from airflow_handoff.suggestions import find_closest_match
 
 SECTIONS = ("states", "capabilities")
 

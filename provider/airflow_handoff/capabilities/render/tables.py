@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from airflow_handoff._text import format_count_with_noun
+from airflow_handoff._utils.text import format_count_with_noun
 from airflow_handoff.capabilities.claims import Claim, Claims, Status
 from airflow_handoff.capabilities.dimensions import UNKNOWN, Dimension, DimensionList
 from airflow_handoff.capabilities.features import Features, FeatureStatus

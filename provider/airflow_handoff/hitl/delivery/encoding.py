@@ -6,7 +6,7 @@ import base64
 import json
 from typing import Any
 
-from airflow_handoff._text import decode_unpadded_base64
+from airflow_handoff._utils.text import decode_unpadded_base64
 
 
 def encode_json(value: object) -> str:

@@ -10,7 +10,13 @@ from airflow_handoff.hitl.fields.base import Formats
 from airflow_handoff.hitl.fields.rendering import Layout
 from airflow_handoff.hitl.question import Vote
 from airflow_handoff.hitl.question_parts import get_default_values
-from airflow_handoff.hitl.tables.correction import Change, Form, Redact, build_form_type, find_corrections
+from airflow_handoff.hitl.tables.correction import (
+    CorrectionText,
+    Form,
+    Redact,
+    build_form_type,
+    find_corrections,
+)
 
 
 def recover_original_values(form: Form, votes: Sequence[Vote]) -> dict[str, Any]:
@@ -24,7 +30,7 @@ def recover_original_values(form: Form, votes: Sequence[Vote]) -> dict[str, Any]
 
 def format_changes(
     form: Form, before: Mapping[str, Any], after: Mapping[str, Any], formats: Formats, redact: Redact = dict
-) -> list[Change]:
+) -> list[CorrectionText]:
     """Format the corrections between two sets of values."""
     return [correction.format_change(formats) for correction in find_corrections(form, before, after, redact)]
 

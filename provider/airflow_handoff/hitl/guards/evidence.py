@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from airflow_handoff._schema.keys import Event
-from airflow_handoff.hitl.guards import earlier_formats, edited_items, trigger_rules
+from airflow_handoff.hitl.guards import edited_items, legacy_formats, trigger_rules
 from airflow_handoff.hitl.guards.denials import Denial
 from airflow_handoff.hitl.guards.edits import NewPaths, OtherVersion, find_new_paths
 from airflow_handoff.hitl.guards.graph import (
@@ -152,7 +152,7 @@ def _interpret_records(graph: Graph, node: Node, records: TaskRecords) -> Instan
     if state == "skipped" and any(outcome.get("outcome") == SUPERSEDED for outcome in outcomes):
         return InstanceDecision(SUPERSEDED, _build_superseded_routing(graph, node))
     if stored_routing is not None:
-        absent = earlier_formats.derive_absent_tasks(graph, node, records)
+        absent = legacy_formats.derive_absent_tasks(graph, node, records)
         return InstanceDecision(state, Routing.parse({"absent": absent, **stored_routing}))
     if records.outcomes:
         # A rejection with a code fails the task, which is then successful only if an Op has overridden it.

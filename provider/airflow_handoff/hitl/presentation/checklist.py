@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import NamedTuple
 
-from airflow_handoff._text import capitalize_first
+from airflow_handoff._utils.text import capitalize_first
 from airflow_handoff.hitl.approvers import join_with_and, list_users_at_level
 from airflow_handoff.hitl.policy import GroupRule, Rules, fill_slots, needed_approvals, unfilled
 from airflow_handoff.hitl.presentation.text import humanize_name

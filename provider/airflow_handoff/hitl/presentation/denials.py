@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from airflow_handoff._text import capitalize_first
+from airflow_handoff._utils.text import capitalize_first
 
 #: Requests store the reasons of their exclusions as sentences about the user, and have no code for them.
 _SECOND_PERSON = {

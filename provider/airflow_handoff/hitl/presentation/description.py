@@ -34,7 +34,13 @@ from airflow_handoff.hitl.presentation.earlier_attempts import (
 )
 from airflow_handoff.hitl.presentation.markdown import render_text
 from airflow_handoff.hitl.presentation.result import render_full_body
-from airflow_handoff.hitl.presentation.status import Ending, Reply, Status, describe_ending, list_replies
+from airflow_handoff.hitl.presentation.status import (
+    CountedAnswer,
+    Ending,
+    Status,
+    describe_ending,
+    list_replies,
+)
 from airflow_handoff.hitl.presentation.table_sums import TableSum, parse_sums
 from airflow_handoff.hitl.question import Question, Respondent
 from airflow_handoff.hitl.request_uploads import list_result_uploads
@@ -89,7 +95,7 @@ class Description:
     asked_at: datetime | None
     ending: Ending | None
     checklist: Checklist | None
-    replies: tuple[Reply, ...]
+    replies: tuple[CountedAnswer, ...]
     turned_away: tuple[Respondent, ...]
     table: ShownTable | None
 

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from airflow_handoff._text import capitalize_first, format_actor, shorten_text
+from airflow_handoff._utils.text import capitalize_first, format_actor, shorten_text
 from airflow_handoff.hitl.presentation.checklist import NameFormatter, capitalize_you
 from airflow_handoff.hitl.presentation.status import Ending, classify_answer, describe_choice, name_deciders
 from airflow_handoff.hitl.presentation.text import reveal_invisible

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
-from airflow_handoff._text import format_count_with_noun, shorten_text
+from airflow_handoff._utils.text import format_count_with_noun, shorten_text
 from airflow_handoff.hitl.guards.forecast import Forecast
 from airflow_handoff.hitl.policy import needed_approvals
 from airflow_handoff.hitl.question import APPROVE

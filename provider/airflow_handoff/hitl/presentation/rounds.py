@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from airflow_handoff._text import format_count_with_noun
+from airflow_handoff._utils.text import format_count_with_noun
 from airflow_handoff.hitl.question import Vote
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.votes import count_outstanding_votes, count_votes

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import NamedTuple
 
-from airflow_handoff._text import capitalize_first, format_actor
+from airflow_handoff._utils.text import capitalize_first, format_actor
 from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.presentation.checklist import NameFormatter, capitalize_you
 from airflow_handoff.hitl.question import APPROVE, REJECT, Answer, Vote
@@ -64,7 +64,7 @@ class Status(NamedTuple):
     label: str
 
 
-class Reply(NamedTuple):
+class CountedAnswer(NamedTuple):
     """An answer that counts.
 
     :param on_behalf_of: The delegator, if the user has answered as a delegate.
@@ -93,7 +93,7 @@ class Ending(NamedTuple):
     """
 
     outcome: str
-    replies: tuple[Reply, ...] = ()
+    replies: tuple[CountedAnswer, ...] = ()
     chosen_options: tuple[str, ...] = ()
     timedout: bool = False
     by: str = ""
@@ -114,7 +114,7 @@ class Ending(NamedTuple):
         return bool(self.options) or self.outcome in CHOICE_OUTCOMES
 
 
-def list_replies(answers: Sequence[Answer]) -> tuple[Reply, ...]:
+def list_replies(answers: Sequence[Answer]) -> tuple[CountedAnswer, ...]:
     """Convert the answers or votes that users have given."""
     replies = []
     for answer in answers:
@@ -122,7 +122,9 @@ def list_replies(answers: Sequence[Answer]) -> tuple[Reply, ...]:
         if answer.respondent is not None:
             name = answer.respondent.name
             replies.append(
-                Reply(name, answer.chosen_options, answer.responded_at, delegator.name if delegator else None)
+                CountedAnswer(
+                    name, answer.chosen_options, answer.responded_at, delegator.name if delegator else None
+                )
             )
     return tuple(replies)
 

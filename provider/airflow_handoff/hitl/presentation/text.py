@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import unicodedata
 
-from airflow_handoff._text import capitalize_first
+from airflow_handoff._utils.text import capitalize_first
 
 #: Markdown syntax, including the autolinks and formulas of the Airflow UI. Underscores inside a word are
 #: literal, so most task IDs need no escaping.

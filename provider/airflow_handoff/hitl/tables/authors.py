@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, S
 from dataclasses import replace
 from typing import Any
 
-from airflow_handoff._text import format_actor
+from airflow_handoff._utils.text import format_actor
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import CANONICAL, Formats, display
 from airflow_handoff.hitl.fields.base import dump_sorted_json

@@ -25,7 +25,7 @@ _ANY_VALUE = FieldType(schema={})
 _TEXT = resolve_schema_type({"type": "string"})
 
 
-class Change(NamedTuple):
+class CorrectionText(NamedTuple):
     """The text of a correction. It is only for display.
 
     :param before: Empty if *after* describes what happened to a whole row.
@@ -69,7 +69,7 @@ class Correction:
     :param label: What readers call the place, of which *row_label* is the row.
     :param kind: The type of the values.
     :param is_cell: Whether the values are shown like the cells of a table.
-    :param path: See :class:`Change`.
+    :param path: See :class:`CorrectionText`.
     """
 
     action: Action
@@ -109,7 +109,7 @@ class Correction:
         delegator = vote.on_behalf_of.name if vote.on_behalf_of else None
         return replace(self, by=author, on_behalf_of=delegator)
 
-    def format_change(self, formats: Formats) -> Change:
+    def format_change(self, formats: Formats) -> CorrectionText:
         """Format it for display."""
         row_key = self.row if isinstance(self.row, str) else None
         match self.action:
@@ -125,8 +125,8 @@ class Correction:
                 before = self._format_value(self.before, formats)
                 after = self._format_value(self.after, formats)
                 texts = select_compared_texts(self.kind, self.before, self.after)
-                return Change(self.label, before, after, self.path, texts, row_key)
-        return Change(self.label, before="", after=text, path=self.path, row_key=row_key)
+                return CorrectionText(self.label, before, after, self.path, texts, row_key)
+        return CorrectionText(self.label, before="", after=text, path=self.path, row_key=row_key)
 
     def _format_value(self, value: Any, formats: Formats) -> str:
         if self.is_cell:

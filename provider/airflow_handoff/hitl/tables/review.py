@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
-from airflow_handoff._text import shorten_text
+from airflow_handoff._utils.text import shorten_text
 from airflow_handoff.compat.masking import CHANGED_SUFFIX, MASK
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import CANONICAL, FieldType, Formats, rendering, resolve_schema_type

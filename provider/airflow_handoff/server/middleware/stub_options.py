@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 import logging
 
-from airflow_handoff._airflow.supervisor.limits import read_task_options
 from airflow_handoff._schema.keys import Call
+from airflow_handoff._supervisor.limits import read_task_options
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
 from airflow_handoff.server.middleware.start_check import check_start
 

@@ -18,11 +18,11 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from airflow_handoff._airflow import accounts
 from airflow_handoff._airflow.plugin_calls import RequesterInfo
-from airflow_handoff._airflow.supervisor import limits
 from airflow_handoff._schema import entries
 from airflow_handoff._schema.keys import OBJECT_SUFFIX, Call, XCom
 from airflow_handoff._store import attempts, audit_log, dags, notes, records, xcom_writes
 from airflow_handoff._store.records import RequestRecord
+from airflow_handoff._supervisor import limits
 from airflow_handoff.compat import settings
 from airflow_handoff.hitl.delivery.encoding import decode_json
 from airflow_handoff.hitl.delivery.revocations import decode_users_key

@@ -21,7 +21,7 @@ from starlette.types import ASGIApp
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import records
 from airflow_handoff._store.records import TaskKey
-from airflow_handoff._text import decode_unpadded_base64
+from airflow_handoff._utils.text import decode_unpadded_base64
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.server.caller import BYTES_ONLY, Client, LoopIteration, User
 from airflow_handoff.server.errors import ApiError, register_database_error_handlers

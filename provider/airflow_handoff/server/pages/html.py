@@ -13,7 +13,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from airflow_handoff import __version__
 from airflow_handoff._store.records import RequestRecord
-from airflow_handoff._text import format_time_distance
+from airflow_handoff._utils.text import format_time_distance
 from airflow_handoff.hitl.delivery.links import build_request_query
 from airflow_handoff.hitl.fields.numbers import format_count
 from airflow_handoff.hitl.fields.temporal import format_datetime
@@ -23,9 +23,9 @@ from airflow_handoff.hitl.presentation.text_changes import mark_changes
 from airflow_handoff.server.pages.localization import (
     format_deadline,
     format_recent_time,
+    format_run_name,
     read_browser_formats,
 )
-from airflow_handoff.server.pages.run_names import format_run_name
 from airflow_handoff.server.scope import is_link_route
 
 #: Nothing from other hosts, no inline scripts, and no frames outside of Airflow.

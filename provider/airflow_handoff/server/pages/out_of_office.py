@@ -10,7 +10,7 @@ from fastapi.routing import APIRouter
 from starlette.concurrency import run_in_threadpool
 from starlette.responses import RedirectResponse
 
-from airflow_handoff._text import format_count_with_noun
+from airflow_handoff._utils.text import format_count_with_noun
 from airflow_handoff.server.caller import User
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms, users

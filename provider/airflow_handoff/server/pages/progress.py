@@ -14,7 +14,7 @@ from fastapi.routing import APIRouter
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import records
 from airflow_handoff._store.inbox import RequestKey
-from airflow_handoff._text import shorten_text
+from airflow_handoff._utils.text import shorten_text
 from airflow_handoff.hitl.delivery import links
 from airflow_handoff.server.caller import User
 from airflow_handoff.server.pages.html import build_page_url, get_base_path, join_query

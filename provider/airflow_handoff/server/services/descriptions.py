@@ -15,7 +15,7 @@ from airflow_handoff._store import attempts, audit_log, xcoms
 from airflow_handoff._store.audit_log import AnyLogEntry
 from airflow_handoff._store.records import RequestRow
 from airflow_handoff.hitl.presentation.description import Circumstances, Description, describe_request
-from airflow_handoff.hitl.presentation.status import Ending, Reply, list_replies
+from airflow_handoff.hitl.presentation.status import CountedAnswer, Ending, list_replies
 from airflow_handoff.hitl.question import APPROVE, REJECT, Question, Respondent, Vote
 from airflow_handoff.hitl.seating import seat_votes
 from airflow_handoff.hitl.state import ShownTable
@@ -125,7 +125,7 @@ def read_final_table(outcome: Outcome | None) -> ShownTable | None:
 def _read_creation_time(
     request: StoredRequest,
     recorded: RecordedRequest,
-    replies: Sequence[Reply],
+    replies: Sequence[CountedAnswer],
     recorded_time: datetime | None = None,
 ) -> datetime | None:
     """Return when a request was first asked. Its row is created again after each vote."""
@@ -171,14 +171,14 @@ def _read_ending(request: StoredRequest, outcome: Outcome | None, recorded: Reco
 
 
 def _build_answered_ending(
-    request: StoredRequest, row: RequestRow, outcome: Outcome | None, replies: tuple[Reply, ...]
+    request: StoredRequest, row: RequestRow, outcome: Outcome | None, replies: tuple[CountedAnswer, ...]
 ) -> Ending:
     """Return the ending of a request whose row has the last answer."""
     if row.responded_by is None:
         return Ending("answered", chosen_options=row.chosen_options, timedout=True)
     has_failed = outcome is None and request.record.state == "failed"
     if has_failed and row.chosen_options == (REJECT,) and has_requested_changes(request.record):
-        reply = Reply(row.responded_by["name"], row.chosen_options, row.responded_at)
+        reply = CountedAnswer(row.responded_by["name"], row.chosen_options, row.responded_at)
         return Ending("revision_failed", (reply,))
     if outcome is None and isinstance(decision := request.decision_in_row, Counted):
         rules = request.state.policy if request.state and isinstance(decision, Approved) else None
@@ -190,13 +190,13 @@ def _build_answered_ending(
         return _read_unrecorded_ending(request)._replace(replies=replies)
     # Users may be able to edit the outcome XCom, so it counts only if it agrees with the row.
     if not replies or replies[-1].options != row.chosen_options or outcome is None:
-        replies = (Reply(row.responded_by["name"], row.chosen_options, row.responded_at),)
+        replies = (CountedAnswer(row.responded_by["name"], row.chosen_options, row.responded_at),)
     if outcome is not None and outcome["outcome"] in ("superseded", "refused", "rejected"):
         return Ending(outcome["outcome"], replies)
     return Ending("answered", replies)
 
 
-def _list_recorded_replies(outcome: Outcome) -> tuple[Reply, ...]:
+def _list_recorded_replies(outcome: Outcome) -> tuple[CountedAnswer, ...]:
     try:
         if votes := _VOTES.validate_python(outcome.get("votes") or ()):
             return list_replies(votes)
@@ -207,7 +207,9 @@ def _list_recorded_replies(outcome: Outcome) -> tuple[Reply, ...]:
     return convert_voters(voters, delegators={})
 
 
-def _convert_outcome(outcome: Outcome, replies: tuple[Reply, ...], row_options: Sequence[str] = ()) -> Ending:
+def _convert_outcome(
+    outcome: Outcome, replies: tuple[CountedAnswer, ...], row_options: Sequence[str] = ()
+) -> Ending:
     answer = outcome.get("answer")
     options = answer.get("chosen_options") if isinstance(answer, Mapping) else None
     details = entries.Outcome(

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from starlette.responses import Response
 
-from airflow_handoff import workbook
+from airflow_handoff import _workbook
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema.entries import Snapshot
 from airflow_handoff._store import file_contents, records
@@ -67,7 +67,7 @@ def serve_file(user: BaseUser, task_key: TaskKey, sha256: str, table: str | None
     for audit_table in tables:
         if audit_table.field == table:
             return request_files.build_download_response(
-                f"{table}-{file.name[:-5]}.csv", workbook.render_csv(audit_table.columns, audit_table.rows)
+                f"{table}-{file.name[:-5]}.csv", _workbook.render_csv(audit_table.columns, audit_table.rows)
             )
     raise ApiError(400, f"{file.name!r} has no table {table!r}.")
 

@@ -21,8 +21,8 @@ def to_standard(now: bool) -> None:
     database. Migrated requests resume with the standard operators. Exits with code 1 if any request cannot be
     migrated.
     """
+    from airflow_handoff._utils.output import reserve_stdout
     from airflow_handoff.compat.versions import require_airflow
-    from airflow_handoff.output import reserve_stdout
 
     require_airflow("handoff to-standard")
     success_count = 0

@@ -16,7 +16,7 @@ from starlette.concurrency import run_in_threadpool
 from airflow_handoff._airflow.slack import get_client_and_workspaces
 from airflow_handoff._schema import keys
 from airflow_handoff._store import records
-from airflow_handoff._text import capitalize_first
+from airflow_handoff._utils.text import capitalize_first
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates
 from airflow_handoff.hitl.comments import choose_comment_box
 from airflow_handoff.hitl.delivery import slack

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import msgpack
 from tests.unit.conformance.miniatures import REFERENCE
 
-from airflow_handoff.process import Phase
+from airflow_handoff._process import Phase
 
 PROGRAM = compile(REFERENCE.read_text(encoding="utf-8"), str(REFERENCE), "exec")
 
@@ -33,7 +33,7 @@ class WatchedMap(dict):
 
 
 class InProcessHost:
-    """Replaces :class:`airflow_handoff.process.Host`. It supports no delays or signals."""
+    """Replaces :class:`airflow_handoff._process.Host`. It supports no delays or signals."""
 
     def __init__(self, keys_read, run):
         self._keys_read = keys_read

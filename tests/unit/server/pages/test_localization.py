@@ -7,7 +7,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from airflow_handoff._text import format_time_distance
+from airflow_handoff._utils.text import format_time_distance
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.server.pages.localization import format_deadline
 

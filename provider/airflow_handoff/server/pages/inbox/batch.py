@@ -23,7 +23,7 @@ from starlette.concurrency import run_in_threadpool
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import records
 from airflow_handoff._store.records import TaskKey
-from airflow_handoff._text import decode_unpadded_base64
+from airflow_handoff._utils.text import decode_unpadded_base64
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.policy import needed_approvals
 from airflow_handoff.hitl.question import APPROVE, COMMENT, REJECT

@@ -16,7 +16,7 @@ from fastapi.routing import APIRouter
 from pydantic_core import to_jsonable_python
 from starlette.responses import StreamingResponse
 
-from airflow_handoff import workbook
+from airflow_handoff import _workbook
 from airflow_handoff._store.audit_log import AnyLogEntry, TaskColumns
 from airflow_handoff._store.history import read_oldest_entry_time
 from airflow_handoff._store.inbox import RequestFilters
@@ -49,7 +49,7 @@ def export(request: Request, user: User) -> Response:
     name = f"decisions-{datetime.now(UTC):%Y-%m-%d}.xlsx"
     return StreamingResponse(
         itertools.chain([first_chunk], content),
-        media_type=workbook.MEDIA_TYPE,
+        media_type=_workbook.MEDIA_TYPE,
         headers={"content-disposition": f'attachment; filename="{name}"'},
     )
 
@@ -76,7 +76,7 @@ def _write_csv(user: BaseUser, filters: RequestFilters) -> Iterator[str]:
     writer.writeheader()
     reader = _DecisionReader(user, include_rows=False)
     for rows in reader.iter_batches(filters):
-        writer.writerows(workbook.format_csv_row(to_jsonable_python(row), columns) for row in rows)
+        writer.writerows(_workbook.format_csv_row(to_jsonable_python(row), columns) for row in rows)
         yield text.getvalue()
         text.seek(0)
         text.truncate()
@@ -85,7 +85,7 @@ def _write_csv(user: BaseUser, filters: RequestFilters) -> Iterator[str]:
 
 def _write_workbook(user: BaseUser, filters: RequestFilters) -> Iterator[bytes]:
     with tempfile.TemporaryFile() as file:
-        with workbook.open_audit_workbook(file) as book:
+        with _workbook.open_audit_workbook(file) as book:
             reader = _DecisionReader(user, include_rows=True)
             for rows in reader.iter_batches(filters):
                 book.add_decisions(rows)
@@ -167,7 +167,7 @@ class _DecisionReader:
             self._audited_dags |= audited_dags
             self._restricted_dags |= restricted_dags
 
-    def add_about_sheet(self, book: workbook.AuditWorkbook, filters: RequestFilters) -> None:
+    def add_about_sheet(self, book: _workbook.AuditWorkbook, filters: RequestFilters) -> None:
         about = {
             **vars(filters),
             "search": filters.text,

@@ -16,7 +16,7 @@ from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.hitl.delivery.links import build_request_query
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.files import File
-from airflow_handoff.hitl.presentation.status import Ending, Reply, Status, describe_ending
+from airflow_handoff.hitl.presentation.status import CountedAnswer, Ending, Status, describe_ending
 from airflow_handoff.hitl.presentation.text import describe_run_trigger, reveal_invisible
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import users
@@ -186,7 +186,9 @@ def _find_ending(recorded: RecordedRequest, stored: StoredRequest | None) -> End
         ending = read_description(stored).ending
         if row.responded_at and (ending is None or ending.outcome == "cleared"):
             # Before Airflow 3.4, a cleared task keeps the row of its previous attempt.
-            replies = (Reply(row.responded_by["name"], row.chosen_options),) if row.responded_by else ()
+            replies = (
+                (CountedAnswer(row.responded_by["name"], row.chosen_options),) if row.responded_by else ()
+            )
             return Ending("answered", replies, row.chosen_options, timedout=not replies)
         return ending or Ending("unrecorded")
     return Ending("unreadable" if recorded.filter_entries(entries.Unreadable) else "unrecorded")

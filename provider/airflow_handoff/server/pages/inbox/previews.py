@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from airflow_handoff._text import format_count_with_noun, shorten_text
+from airflow_handoff._utils.text import format_count_with_noun, shorten_text
 from airflow_handoff.hitl.fields import Formats, resolve_field_type
 from airflow_handoff.hitl.fields.rendering import Layout
 from airflow_handoff.hitl.presentation.description import MAX_BODY_CHARS, MAX_SOURCE_CHARS

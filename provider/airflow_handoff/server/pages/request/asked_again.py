@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from airflow_handoff._store import attempts
 from airflow_handoff._store.records import RequestRecord
-from airflow_handoff._text import abbreviate_names
+from airflow_handoff._utils.text import abbreviate_names
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.guards.graph import UnreadableDag
 from airflow_handoff.hitl.presentation.description import Description

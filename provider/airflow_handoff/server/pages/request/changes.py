@@ -12,7 +12,7 @@ from airflow_handoff.server.pages.html import build_page_query, get_base_path
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 
 
-class Change(NamedTuple):
+class PollResponse(NamedTuple):
     """The response to a page's poll.
 
     :param text: What has happened, or an empty string if the page can still be answered.
@@ -29,25 +29,25 @@ def build_poll_url(request: Request, stored_request: StoredRequest) -> str:
     return f"{get_base_path(request)}/changes?{query}&version={_hash_question(stored_request)}"
 
 
-def read_change(task_key: records.TaskKey, shown_version: str) -> Change:
+def read_change(task_key: records.TaskKey, shown_version: str) -> PollResponse:
     """Compare a request with the version that a page shows. Blocks on the database, for one statement."""
     record = records.read_request(*task_key)
     if record is None:
-        return Change("This request no longer exists.", is_final=True)
+        return PollResponse("This request no longer exists.", is_final=True)
     request = StoredRequest.from_record_ignoring_errors(record)
     if request.status is RequestStatus.OVER or request.is_withdrawn:
-        return Change("This request has closed.", is_final=True)
+        return PollResponse("This request has closed.", is_final=True)
     if request.status is RequestStatus.NOT_ASKED:
-        return Change("The task of this request was cleared or is being retried.")
+        return PollResponse("The task of this request was cleared or is being retried.")
     if request.is_being_revised:
-        return Change("Changes were requested, so a new draft is being prepared.")
+        return PollResponse("Changes were requested, so a new draft is being prepared.")
     if request.has_defaults_applied:
-        return Change("This request has timed out.")
+        return PollResponse("This request has timed out.")
     if not request.copy_with_vote_counted().is_open:
-        return Change("This request has been answered.")
+        return PollResponse("This request has been answered.")
     if _hash_question(request) != shown_version:
-        return Change("This request has changed since you opened it.")
-    return Change()
+        return PollResponse("This request has changed since you opened it.")
+    return PollResponse()
 
 
 def _hash_question(request: StoredRequest) -> str:

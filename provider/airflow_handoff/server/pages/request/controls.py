@@ -16,7 +16,7 @@ from typing import Any
 from msgspec import UNSET
 from starlette.datastructures import QueryParams
 
-from airflow_handoff._text import capitalize_first
+from airflow_handoff._utils.text import capitalize_first
 from airflow_handoff.compat.masking import MASK
 from airflow_handoff.hitl.fields import FieldType, Formats, InvalidInput, Path, resolve_field_type
 from airflow_handoff.hitl.fields.alignment import align_items

@@ -25,7 +25,7 @@ from airflow_handoff.hitl.presentation.unified_diff import DIFF_FILE_NAME
 from airflow_handoff.hitl.question import drop_comment
 from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.tables.correction import Change
+from airflow_handoff.hitl.tables.correction import CorrectionText
 from airflow_handoff.hitl.vote_rounds import find_starting_vote, list_starting_rejections
 from airflow_handoff.server.services.audit import corrected_cells, snapshots
 
@@ -51,7 +51,7 @@ class RoundChanges(NamedTuple):
     """
 
     comments: list[Objection]
-    edits: list[tuple[str, Change]]
+    edits: list[tuple[str, CorrectionText]]
     texts: list[tuple[str, str]]
     fields: list[FieldChange]
     note: str
@@ -214,7 +214,7 @@ def _list_objections(state: RequestState) -> list[Objection]:
     ]
 
 
-def _list_passed_edits(state: RequestState, formats: Formats) -> list[tuple[str, Change]]:
+def _list_passed_edits(state: RequestState, formats: Formats) -> list[tuple[str, CorrectionText]]:
     """Describe the masked edits of the previous round's last vote, unless the draft has exactly those."""
     vote = find_starting_vote(state)
     if vote is None or vote.respondent is None:

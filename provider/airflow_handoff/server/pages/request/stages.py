@@ -12,12 +12,12 @@ from airflow_handoff._schema import entries
 from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import inbox, records, stages, xcoms
 from airflow_handoff._store.records import RequestRecord, RequestRow, TaskKey
-from airflow_handoff._text import format_count_with_noun
+from airflow_handoff._utils.text import format_count_with_noun
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.guards.graph import Node, UnreadableDag
 from airflow_handoff.hitl.guards.routing import ItemMatches
 from airflow_handoff.hitl.presentation.result import ENGLISH
-from airflow_handoff.hitl.presentation.status import Reply, Status
+from airflow_handoff.hitl.presentation.status import CountedAnswer, Status
 from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.pages.html import build_page_query
@@ -255,5 +255,7 @@ def _name_respondent(row: RequestRow, answers: Sequence[timeline.TimelineEntry],
     if row.responded_by is None:
         return "on timeout"
     delegators = [name for entry in answers[-1:] for _, name in entry.other_users]
-    reply = Reply(row.responded_by["name"], row.chosen_options, on_behalf_of=next(iter(delegators), None))
+    reply = CountedAnswer(
+        row.responded_by["name"], row.chosen_options, on_behalf_of=next(iter(delegators), None)
+    )
     return reply.format_user(names.format_name)

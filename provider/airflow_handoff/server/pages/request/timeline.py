@@ -28,7 +28,7 @@ from airflow_handoff.hitl.presentation.status import classify_answer, describe_c
 from airflow_handoff.hitl.question import REJECT, Vote, extract_comment
 from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.state import ShownTable
-from airflow_handoff.hitl.tables.correction import Change
+from airflow_handoff.hitl.tables.correction import CorrectionText
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.server.models import TimelineEvent
 from airflow_handoff.server.pages.request.earlier_question import EarlierQuestion, describe_question
@@ -51,7 +51,7 @@ _MAX_SEPARATE_REMINDERS = 3
 _MAX_LISTED_CHANGES = 10
 _TIMES = TypeAdapter(list[AwareDatetime])
 #: Describes the old and new value of each form field.
-ChangeDescriber = Callable[[Mapping[str, Any]], Sequence[Change]]
+ChangeDescriber = Callable[[Mapping[str, Any]], Sequence[CorrectionText]]
 #: The notes of a vote that is not part of the outcome.
 NOT_COUNTED = "not counted"
 ASKED_AGAIN = "asked again after a change"
@@ -71,7 +71,7 @@ class TimelineEntry:
     user: str
     action: str
     comment: str | None = None
-    changes: Sequence[Change] = ()
+    changes: Sequence[CorrectionText] = ()
     notes: Sequence[str] = ()
     #: The other users that *action* ends with, each after a phrase such as "on behalf of".
     other_users: Sequence[tuple[str, str]] = ()
@@ -303,7 +303,7 @@ def _describe_corrections(
     matches: Sequence[TimelineEntry | None],
     describe_changes: ChangeDescriber,
     formats: Formats,
-) -> Sequence[Change]:
+) -> Sequence[CorrectionText]:
     """Describe an answer's corrections, preferably from its vote, with which the form's labels are known."""
     for match in matches:
         if match and match.changes:
@@ -555,7 +555,7 @@ def _build_change_describer(
     form = request.question.form if request.record.row else {}
     redact = request.build_masker()
 
-    def describe_changes(changed_fields: Mapping[str, Any]) -> list[Change]:
+    def describe_changes(changed_fields: Mapping[str, Any]) -> list[CorrectionText]:
         before = {name: pair[0] for name, pair in changed_fields.items()}
         after = {name: pair[1] for name, pair in changed_fields.items()}
         old_patch = Patch.from_form_values(before)

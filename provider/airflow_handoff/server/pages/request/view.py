@@ -14,7 +14,7 @@ from pydantic_core import to_jsonable_python
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries
 from airflow_handoff._store import records
-from airflow_handoff._text import capitalize_first, shorten_text
+from airflow_handoff._utils.text import capitalize_first, shorten_text
 from airflow_handoff.hitl.comments import choose_comment_box
 from airflow_handoff.hitl.delivery import links
 from airflow_handoff.hitl.fields import CANONICAL, Formats, rendering
@@ -51,7 +51,7 @@ from airflow_handoff.server.pages.unsent.form_input import (
     collect_unsent_input,
 )
 from airflow_handoff.server.pages.unsent.kept_input import KeptInput, build_restore_notice
-from airflow_handoff.server.pages.unsent.table_draft import UnsentEdits
+from airflow_handoff.server.pages.unsent.table_input import UnsentEdits
 from airflow_handoff.server.pages.unsent.unsent_input import sign_inputs
 from airflow_handoff.server.services.answers import withdrawal
 from airflow_handoff.server.services.answers.answer import AnswerService, NotSavedYet

@@ -112,7 +112,7 @@
     if (isPlainEnter(event) && event.target.matches("[data-single-line]")) event.preventDefault();
   }
 
-  // Mark edited cells, move down on Enter, and warn before changes are lost that drafts.js could not keep.
+  // Mark edited cells, move down on Enter, and warn before changes are lost that unsent.js could not keep.
   function watchChanges(form) {
     let unsent = "unsent" in form.dataset;
     let submitted = false;

@@ -9,7 +9,7 @@ from typing import Any
 
 from msgspec import UNSET
 
-from airflow_handoff._text import capitalize_first
+from airflow_handoff._utils.text import capitalize_first
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.base import Choice, dump_sorted_json
 from airflow_handoff.hitl.fields.numbers import format_count, format_row_count
@@ -19,7 +19,7 @@ from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.request.controls import Control
 from airflow_handoff.server.pages.table import rowsets
 from airflow_handoff.server.pages.table.index import TableIndex
-from airflow_handoff.server.pages.unsent.table_draft import UnsentEdits, create_cell_control, is_editable
+from airflow_handoff.server.pages.unsent.table_input import UnsentEdits, create_cell_control, is_editable
 
 ACTIONS = ("exclude", "include", "set", "undo")
 

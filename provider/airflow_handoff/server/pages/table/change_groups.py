@@ -10,7 +10,7 @@ from typing import NamedTuple
 from airflow_handoff.hitl.fields import Formats, rendering
 from airflow_handoff.hitl.fields.numbers import format_row_count
 from airflow_handoff.hitl.presentation.text import reveal_invisible, truncate_at_word
-from airflow_handoff.hitl.tables.correction import Action, Change, Correction
+from airflow_handoff.hitl.tables.correction import Action, Correction, CorrectionText
 from airflow_handoff.hitl.tables.review import Row
 from airflow_handoff.server.pages.table import common_values, sums, values
 from airflow_handoff.server.pages.table.index import PatchedRows, TableIndex
@@ -40,7 +40,7 @@ class ChangedRow(NamedTuple):
     name: str
     about: str
     amount: str
-    cell: Change | None
+    cell: CorrectionText | None
 
 
 @dataclass

@@ -14,7 +14,7 @@ from airflow_handoff.hitl.presentation.text import reveal_invisible
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.tables import authors
-from airflow_handoff.hitl.tables.correction import Change
+from airflow_handoff.hitl.tables.correction import CorrectionText
 from airflow_handoff.hitl.tables.earlier_rounds import list_earlier_corrections, list_earlier_exclusions
 from airflow_handoff.hitl.tables.review import Patch, TableReview
 from airflow_handoff.server.pages.request.timeline import TimelineEntry
@@ -98,7 +98,7 @@ def name_timeline_rows(
 ) -> list[TimelineEntry]:
     """Write the key of each changed row as the table shows it."""
 
-    def name_row(change: Change) -> Change:
+    def name_row(change: CorrectionText) -> CorrectionText:
         if change.row_key is None:
             return change
         column = change.label.removeprefix(reveal_invisible(change.row_key))

@@ -10,7 +10,7 @@ from typing import Any
 
 from starlette.responses import Response
 
-from airflow_handoff import workbook
+from airflow_handoff import _workbook
 from airflow_handoff.hitl.fields.temporal import DateTime
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages.table.selection import RowSelection
@@ -57,7 +57,7 @@ def build_response(
         return cells | {heading: get_note(key) for heading, get_note in note_columns.items()}
 
     rows = (build_row(selection.rows.index.keys[position]) for position in selection.matches)
-    render_file = workbook.render_csv if extension == "csv" else workbook.render_xlsx
+    render_file = _workbook.render_csv if extension == "csv" else _workbook.render_xlsx
     suffix = "" if selection.is_everything else "-matches"
     try:
         content = render_file(columns | dict.fromkeys(note_columns), rows)

@@ -16,9 +16,8 @@ from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.request.controls import Control
 from airflow_handoff.server.pages.table import bulk, common_values, sums, values
 from airflow_handoff.server.pages.table.index import PatchedRows, TableIndex
-from airflow_handoff.server.pages.table.paging import Paging
-from airflow_handoff.server.pages.table.selection import RowSelection
-from airflow_handoff.server.pages.unsent.table_draft import (
+from airflow_handoff.server.pages.table.selection import Paging, RowSelection
+from airflow_handoff.server.pages.unsent.table_input import (
     MAX_CELL_BYTES,
     UnsentEdits,
     create_cell_control,

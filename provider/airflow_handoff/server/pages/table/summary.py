@@ -8,7 +8,7 @@ from typing import Any
 from airflow_handoff.hitl.fields import display
 from airflow_handoff.hitl.question import FINAL_KEY, Respondent
 from airflow_handoff.hitl.question_parts import get_default_values
-from airflow_handoff.hitl.tables.correction import Change
+from airflow_handoff.hitl.tables.correction import CorrectionText
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.hitl.tables.sums import describe_skipped
 from airflow_handoff.server.pages.request.receipt import describe_released_rows
@@ -46,7 +46,7 @@ def build_summary(user_input: FormInput, user: Respondent) -> dict[str, Any]:
     }
 
 
-def _describe_field_changes(user_input: FormInput) -> list[Change]:
+def _describe_field_changes(user_input: FormInput) -> list[CorrectionText]:
     """Describe the user's own corrections. A long text is masked before it is compared."""
     form = user_input.form
     changes = []

@@ -25,7 +25,7 @@ from airflow_handoff.server.pages.table import index, selection
 from airflow_handoff.server.pages.unsent.browser_storage import BrowserDraft
 from airflow_handoff.server.pages.unsent.edits import Edit
 from airflow_handoff.server.pages.unsent.passwords import has_sensitive_key, mark_passwords
-from airflow_handoff.server.pages.unsent.table_draft import DraftResult, UnsentEdits
+from airflow_handoff.server.pages.unsent.table_input import DraftResult, UnsentEdits
 from airflow_handoff.server.pages.unsent.unsent_input import (
     UnsentInput,
     describe_stored_edits,

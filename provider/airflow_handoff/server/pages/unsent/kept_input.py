@@ -9,7 +9,7 @@ from airflow_handoff.server.pages.request.controls import Form, normalize_newlin
 from airflow_handoff.server.pages.unsent import passwords
 from airflow_handoff.server.pages.unsent.browser_storage import BrowserDraft
 from airflow_handoff.server.pages.unsent.form_input import FormInput
-from airflow_handoff.server.pages.unsent.table_draft import Texts
+from airflow_handoff.server.pages.unsent.table_input import Texts
 
 
 class KeptInput:

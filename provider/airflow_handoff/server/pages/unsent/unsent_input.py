@@ -24,7 +24,7 @@ from airflow_handoff.server.pages.request.controls import (
 from airflow_handoff.server.pages.request.notation import Notation
 from airflow_handoff.server.pages.unsent.edits import Edit
 from airflow_handoff.server.pages.unsent.passwords import has_sensitive_key
-from airflow_handoff.server.pages.unsent.table_draft import UnsentEdits
+from airflow_handoff.server.pages.unsent.table_input import UnsentEdits
 
 _SIGNATURE_AUDIENCE = "inputs"
 #: The description must not make a large form exceed the limit for a request body.

@@ -9,7 +9,7 @@ from airflow_handoff._store.audit_log import LogEntry
 from airflow_handoff.hitl.presentation.earlier_attempts import (
     EarlierDecision,
 )
-from airflow_handoff.hitl.presentation.status import Ending, Reply
+from airflow_handoff.hitl.presentation.status import CountedAnswer, Ending
 from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.server.services.audit import corrected_cells, effects, reading, snapshots
 from airflow_handoff.server.services.audit.effects import AnswerEntry
@@ -30,7 +30,9 @@ def iter_decisions(request: RecordedRequest) -> Iterator[EarlierDecision]:
         if is_deciding and all(outcome.id < answer.id for outcome in outcomes):
             delegator = details.on_behalf_of.name if details.on_behalf_of else None
             options = tuple(details.chosen_options or ())
-            reply = Reply(reading.get_respondent(answer).name, options, details.responded_at, delegator)
+            reply = CountedAnswer(
+                reading.get_respondent(answer).name, options, details.responded_at, delegator
+            )
             yield _build_decision(request, Ending("answered", (reply,)), answer)
     if not request.is_released:
         for mark in request.filter_entries(entries.Marked):

@@ -17,7 +17,7 @@ from airflow_handoff._store import audit_log, dags, history
 from airflow_handoff._store.audit_log import AnyLogEntry, D, LogEntry
 from airflow_handoff._store.inbox import RequestFilters
 from airflow_handoff._store.records import TaskKey
-from airflow_handoff._text import abbreviate_names
+from airflow_handoff._utils.text import abbreviate_names
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Audit, AuditEntry, StoredEntries, StoredEntry

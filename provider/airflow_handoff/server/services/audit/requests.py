@@ -26,7 +26,7 @@ from airflow_handoff._schema.entries import (
 from airflow_handoff._store import attempts, audit_log, history, records
 from airflow_handoff._store.audit_log import AnyLogEntry, D, LogEntry
 from airflow_handoff._store.records import RequestRecord, TaskKey
-from airflow_handoff.hitl.presentation.status import CHOICE_OUTCOMES, Ending, Reply
+from airflow_handoff.hitl.presentation.status import CHOICE_OUTCOMES, CountedAnswer, Ending
 from airflow_handoff.hitl.question import APPROVED_OUTCOMES
 from airflow_handoff.hitl.uploads import Upload, find_uploads
 
@@ -127,7 +127,9 @@ class TaskRequests(NamedTuple):
     cleared: Sequence[RecordedRequest] = ()
 
 
-def build_recorded_ending(outcome: Outcome, replies: tuple[Reply, ...], row_options: Sequence[str]) -> Ending:
+def build_recorded_ending(
+    outcome: Outcome, replies: tuple[CountedAnswer, ...], row_options: Sequence[str]
+) -> Ending:
     """Return the ending that a task has reported, whether it is read from the audit log or from XCom.
 
     :param row_options: The options in the HITL row, for an outcome that was recorded without its options.
@@ -138,13 +140,17 @@ def build_recorded_ending(outcome: Outcome, replies: tuple[Reply, ...], row_opti
     return Ending(str(outcome.outcome), replies, options, timedout=bool(outcome.timedout), by=withdrawn_by)
 
 
-def convert_voters(voters: Iterable[Voter], delegators: Mapping[str, str | None]) -> tuple[Reply, ...]:
+def convert_voters(
+    voters: Iterable[Voter], delegators: Mapping[str, str | None]
+) -> tuple[CountedAnswer, ...]:
     """Return the answers among the voters of an outcome.
 
     :param delegators: The user for whom each voter has answered, as far as that is known.
     """
     return tuple(
-        Reply(voter.name, tuple(voter.options), voter.at, voter.stands_in_for or delegators.get(voter.name))
+        CountedAnswer(
+            voter.name, tuple(voter.options), voter.at, voter.stands_in_for or delegators.get(voter.name)
+        )
         for voter in voters
         if voter.options
     )

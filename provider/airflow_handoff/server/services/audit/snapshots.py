@@ -10,7 +10,7 @@ from typing import Any
 from airflow_handoff._schema.entries import AboutRequest, Answer, Snapshot, StoredFile, StoredTable, load_json
 from airflow_handoff._store import dags
 from airflow_handoff._store.records import RequestRecord, TaskKey
-from airflow_handoff._text import shorten_text
+from airflow_handoff._utils.text import shorten_text
 from airflow_handoff.compat import secrets
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.delivery import callback

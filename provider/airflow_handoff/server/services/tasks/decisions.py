@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from airflow_handoff._store import starts
 from airflow_handoff._store.records import RequestRecord
-from airflow_handoff.hitl.guards import branches, earlier_formats, edited_items, evidence
+from airflow_handoff.hitl.guards import branches, edited_items, evidence, legacy_formats
 from airflow_handoff.hitl.guards.denials import Denial
 from airflow_handoff.hitl.guards.edits import NewPaths, find_new_paths
 from airflow_handoff.hitl.guards.evidence import Evidence
@@ -85,7 +85,7 @@ def _read_evidence(check: StartCheck, versions: RunVersions, record: RequestReco
             continue
         instances = records_by_task.get(name, {}).values()
         if name not in items:
-            derived_items[name] = earlier_formats.derive_item_matches(graph, decider, instances)
+            derived_items[name] = legacy_formats.derive_item_matches(graph, decider, instances)
         elif old_graphs := {instance.made_in.graph for instance in instances if instance.made_in}:
             derived_items[name] = edited_items.add_new_tasks(graph, decider, item_records[name], old_graphs)
     items |= _confirm_items(graph, record, derived_items)

@@ -1,4 +1,4 @@
-"""Keep the drafts of a task with ``revise`` in the audit log. ``_results/drafts.py`` is the other side."""
+"""Keep the drafts of a task with ``revise`` in the audit log. See ``_results/rounds/drafts.py``."""
 
 from __future__ import annotations
 

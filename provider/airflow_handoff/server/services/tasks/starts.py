@@ -6,7 +6,7 @@ from airflow_handoff._airflow import metrics
 from airflow_handoff._schema.entries import StartDenied
 from airflow_handoff._store import notes, records, starts
 from airflow_handoff._store.records import RequestRecord
-from airflow_handoff._text import abbreviate_names, shorten_text
+from airflow_handoff._utils.text import abbreviate_names, shorten_text
 from airflow_handoff.hitl.guards.denials import DECIDED_REMEDY, NOTE_PREFIX, Denial
 from airflow_handoff.hitl.guards.graph import Graph
 from airflow_handoff.hitl.presentation.text import escape_markdown

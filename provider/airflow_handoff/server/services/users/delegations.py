@@ -6,16 +6,19 @@ requests. For later requests, the task reads the delegations Variable itself.
 
 from __future__ import annotations
 
+import functools
 import logging
 import time
+from collections import Counter
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from airflow_handoff._airflow import accounts, apiserver
 from airflow_handoff._schema import entries
 from airflow_handoff._store import answers, audit_log, variables
 from airflow_handoff._store.records import RequestRecord
+from airflow_handoff._utils.text import format_count_with_noun
 from airflow_handoff.hitl import delegation
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates, map_voters_to_delegators
 from airflow_handoff.hitl.delegation import DelegationGrant
@@ -29,7 +32,6 @@ from airflow_handoff.server.services.answers.answer import (
 )
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users import first_logins, identity
-from airflow_handoff.server.services.users.delegation_reach import Reach, assess_reach
 from airflow_handoff.server.services.users.identity import to_respondent
 from airflow_handoff.server.services.users.permissions import (
     has_answer_permission,
@@ -315,3 +317,53 @@ def _update_request(record: RequestRecord, active_delegations: list[DelegationGr
     except Exception:
         log.exception("Could not update the delegations of %s, run %s", record.task_id, record.run_id)
         return False
+
+
+class Reach(NamedTuple):
+    """The effect of a delegation on the delegator's pending requests.
+
+    :param answerable: The attempt IDs of those that the delegate can answer.
+    :param limits: One sentence for each reason why the delegate cannot answer others.
+    """
+
+    answerable: frozenset[str] = frozenset()
+    limits: tuple[str, ...] = ()
+
+
+def assess_reach(grant: DelegationGrant) -> Reach:
+    """Examine the delegator's pending requests. Blocks on the database."""
+    receiver = Respondent.from_value(grant.receiver)
+    may_answer_dag = functools.cache(
+        functools.partial(has_answer_permission, identity.find_account(receiver))
+    )
+    answerable = set()
+    obstacles = Counter[str]()
+    for record in answers.iter_pending_requests(grant.delegator_names):
+        request = StoredRequest.from_record_ignoring_errors(record)
+        state = request.state
+        if state is not None and not grant.list_assigned_names(state):
+            continue  # The row also lists those for whom the delegator is a delegate.
+        if obstacle := _find_obstacle(request, receiver, may_answer_dag):
+            obstacles[obstacle] += 1
+        else:
+            answerable.add(record.ti_id)
+    limits = tuple(
+        f"It does not apply to {format_count_with_noun(count, 'pending request')} {obstacle}."
+        for obstacle, count in sorted(obstacles.items())
+    )
+    return Reach(frozenset(answerable), limits)
+
+
+def _find_obstacle(
+    request: StoredRequest, receiver: Respondent, may_answer_dag: Callable[[str], bool]
+) -> str:
+    state = request.state
+    if state is None:
+        return "of a program or of another provider's operator"
+    if not state.allows_delegation:
+        return "for which delegation is not allowed"
+    if not may_answer_dag(request.record.dag_id):
+        return f"in a Dag for which {receiver.name} has no permission"
+    if state.policy is not None and state.policy.excludes(receiver):
+        return f"from which {receiver.name} is excluded"
+    return ""

@@ -19,8 +19,9 @@ from hypothesis import strategies as st
 from pydantic import BaseModel, Field, create_model
 from starlette.datastructures import QueryParams
 
-from airflow_handoff._request.arguments import build_form_fields
-from airflow_handoff._results import corrections, modelform
+from airflow_handoff._request.parsing.arguments import build_form_fields
+from airflow_handoff._results import corrections
+from airflow_handoff._results.forms import modelform
 from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import Answer, FormField, Question

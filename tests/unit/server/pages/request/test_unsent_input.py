@@ -24,7 +24,7 @@ from airflow_handoff.server.pages import forms, link
 from airflow_handoff.server.pages.request.controls import Form
 from airflow_handoff.server.pages.unsent.browser_storage import BrowserDraft
 from airflow_handoff.server.pages.unsent.form_input import FormInput
-from airflow_handoff.server.pages.unsent.table_draft import UnsentEdits
+from airflow_handoff.server.pages.unsent.table_input import UnsentEdits
 from airflow_handoff.server.pages.unsent.unsent_input import read_unsent_input, sign_inputs
 from airflow_handoff.server.services.request import StoredRequest
 

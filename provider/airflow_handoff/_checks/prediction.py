@@ -1,0 +1,71 @@
+"""Predict what each way of ending a request does, for any run of its Dag."""
+
+from __future__ import annotations
+
+from airflow_handoff._checks.tasks import RequestTask
+from airflow_handoff._checks.timeouts import predict_timeout_action
+from airflow_handoff._request.downstream.expansion import build_index_matcher
+from airflow_handoff._request.parsing.arguments import is_literal, to_string_list
+from airflow_handoff.hitl.guards import forecast
+from airflow_handoff.hitl.guards.consequences import Consequences, OpenRequest
+from airflow_handoff.hitl.guards.evidence import InstanceDecision
+from airflow_handoff.hitl.guards.graph import Graph
+from airflow_handoff.hitl.question import APPROVE, REJECT
+from airflow_handoff.hitl.timeouts import TimeoutAction
+
+#: Stands for all options of a request that only collects an answer, or whose options are computed.
+ANY_ANSWER = "Any answer"
+
+
+class Prediction:
+    """The outcomes of one request."""
+
+    def __init__(self, graph: Graph, request: RequestTask) -> None:
+        self.graph = graph
+        self.request = request
+        self.node = graph.nodes[request.task_id]
+        self.run = OpenRequest(graph, self.node, own_item_ids=self._list_tasks_with_same_indexes())
+        self.assumed_branches = self.run.assumed_branches
+        self.early_tasks = self.run.early_tasks
+        # What the standard provider skips for a mapped request depends on the version of Airflow.
+        self._is_known = not (
+            request.has_custom_routing or self.node.loop or (request.is_standard and self.node.is_mapped)
+        )
+        question = forecast.QuestionKind(request.kind, self._list_options(), can_be_revised=False)
+        forecasts = forecast.forecast_consequences(self.run, question) if self._is_known else {}
+        self.options = {
+            option: forecasts.get(option) or self._follow_decision(None) for option in question.options
+        }
+        action = predict_timeout_action(request)
+        #: The options that a timeout chooses.
+        self.timeout_options = action.options if action else ()
+        #: ``None`` if the request has no deadline.
+        self.timeout = self._follow_timeout(action) if action else None
+
+    def _list_tasks_with_same_indexes(self) -> list[str]:
+        if not self.node.is_mapped:
+            return []
+        matches = build_index_matcher(self.request.task).match_items().same
+        return [name for name, tasks_to_count in matches.items() if not tasks_to_count]
+
+    def _list_options(self) -> tuple[str, ...]:
+        if self.request.kind == "approval":
+            return (APPROVE, REJECT)
+        options = self.request.read_question_argument("options")
+        if self.request.kind == "branch" and options and is_literal(options):
+            return tuple(to_string_list(options))
+        return (ANY_ANSWER,)
+
+    def _follow_decision(self, decision: InstanceDecision | None) -> Consequences:
+        if decision is None or not self._is_known:
+            return Consequences(uncertain=self.run.downstream_tasks)
+        return self.run.follow_decision(decision)
+
+    def _follow_timeout(self, action: TimeoutAction) -> Consequences:
+        if action.state:
+            return self._follow_decision(InstanceDecision(action.state))
+        if len(action.options) == 1 and action.options[0] in self.options:
+            return self.options[action.options[0]]
+        if action.options and ANY_ANSWER in self.options:
+            return self.options[ANY_ANSWER]
+        return self._follow_decision(None)

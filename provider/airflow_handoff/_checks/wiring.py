@@ -1,0 +1,246 @@
+"""Checks of how a request is connected to other tasks."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from airflow.sdk import BaseOperator
+
+from airflow_handoff._arguments.effective import get_enforced_arguments, get_operator_class
+from airflow_handoff._checks import code, pulls, tasks, templates
+from airflow_handoff._checks.tasks import Problems, RequestTask
+from airflow_handoff._request.parsing import dagchecks
+from airflow_handoff._request.parsing.arguments import is_literal, is_template
+from airflow_handoff._schema.keys import XCom
+from airflow_handoff._utils.text import abbreviate_names
+from airflow_handoff.compat.structure import MappedOperator, list_expand_inputs
+from airflow_handoff.hitl.policy_fields import CONTINUE
+from airflow_handoff.hitl.question import REJECT
+
+if TYPE_CHECKING:
+    from airflow_handoff._checks.dag import CheckedDag
+    from airflow_handoff.compat.structure import Operator
+
+_REFUSALS = frozenset({"reject", "rejected", "no", "deny", "decline", "cancel", "abort", "stop"})
+_FUNCTION_ARGUMENTS = ("op_args", "op_kwargs")
+#: With these trigger rules, a task reports or cleans up.
+_REPORTING_RULES = ("all_done", "all_done_setup_success", "all_failed", "all_skipped", "one_failed")
+
+
+def find_missing_outputs(dag: CheckedDag) -> Problems:
+    """A task takes a HITL operator instead of its output, as in ``pay(approve)``, which creates no edge.
+
+    Unless it is before or after the request, that task fails.
+    """
+    for task, request in _list_unconnected_readers(dag):
+        is_standard = not hasattr(get_operator_class(request), "_policy_arguments")
+        effect = f"does not wait for {request.task_id}" if is_standard else "will fail"
+        yield task, f"{task.task_id} {effect}, because it takes the operator {request.task_id} itself."
+
+
+def _list_unconnected_readers(dag: CheckedDag) -> list[tuple[Operator, Operator]]:
+    return [
+        (task, value)
+        for task, value in dag.inputs
+        if isinstance(value, (BaseOperator, MappedOperator))
+        and tasks.get_request_kind(get_operator_class(value)) not in (None, "callback")
+        and dagchecks.runs_beside(task, value)
+    ]
+
+
+def find_idle_approvals(dag: CheckedDag) -> Problems:
+    """An approval holds back no work, while other tasks run beside it. A final sign-off is no finding."""
+    leaves = [request for request in dag.requests if _is_final(request)]
+    if not leaves:
+        return
+    reviewed_ids = {name for request in leaves for name in request.task.get_flat_relative_ids(upstream=True)}
+    other_ids = [
+        task.task_id
+        for task in dag.tasks
+        if task.task_id not in reviewed_ids and _does_work(task) and not tasks.is_request(task)
+    ]
+    reported_ids = {request.task_id for _, request in _list_unconnected_readers(dag)}
+    reported_ids.update(request_id for _, request_id in pulls.list_unconnected_pullers(dag))
+    for request in leaves:
+        if request.kind == "approval" and request.task_id not in reported_ids:
+            yield from _report_idle_approval(request, other_ids)
+
+
+def _is_final(request: RequestTask) -> bool:
+    """Return whether only tasks that mark the end, report or clean up come after a request."""
+    if any(map(_does_work, request.task.downstream_list)):
+        return False
+    return not any(
+        _does_work(task)
+        or task.outlets
+        or tasks.is_request(task)
+        or tasks.may_read_output(task, request.task_id)
+        for task in request.task.get_flat_relatives(upstream=False)
+    )
+
+
+def _report_idle_approval(request: RequestTask, other_ids: list[str]) -> Problems:
+    children = request.task.downstream_list
+    # A child that does not also wait for the other tasks may be a placeholder for the approved work.
+    for child in children:
+        joined_ids = child.get_flat_relative_ids(upstream=True)
+        other_ids = [name for name in other_ids if name in joined_ids]
+    if other_ids:
+        child_names = abbreviate_names(sorted(request.task.downstream_task_ids), 3)
+        reason = f"is followed only by {child_names}" if children else "has no downstream task"
+        names = abbreviate_names(other_ids, 3)
+        yield request.task, f"{request.task_id} {reason}, so it does not hold back {names}."
+
+
+def _does_work(task: Operator) -> bool:
+    return task.trigger_rule not in _REPORTING_RULES and not task.inherits_from_empty_operator
+
+
+def find_constant_conditions(request: RequestTask) -> Problems:
+    """``approve_if`` is ``True`` and the Dag has an unconnected task, as after ``risk() != "high"``.
+
+    The task fails instead of approving.
+    """
+    if request.arguments.get("approve_if") is not True or "approve_if" in get_enforced_arguments(
+        request.task
+    ):
+        return
+    unused = (task for task in request.dag.tasks if not (task.downstream_task_ids or tasks.is_request(task)))
+    if names := [task.task_id for task in unused if _is_only_called(task, request)]:
+        unused_names = abbreviate_names(names, 3)
+        yield (
+            request.task,
+            f"{request.task_id} would never ask: approve_if is True, and nothing reads {unused_names}.",
+        )
+
+
+def _is_only_called(task: Operator, request: RequestTask) -> bool:
+    """Return whether a task has no edges, except from inputs that it shares with the request."""
+    shared_ids = tasks.find_source_ids(tasks.list_inputs(task)) & request.task.upstream_task_ids
+    return task.upstream_task_ids <= shared_ids
+
+
+def find_uncorrected_inputs(request: RequestTask) -> Problems:
+    """A task takes the input of an approval with ``edit`` or ``allow_exclude``, and none of its outputs.
+
+    A correction then fails the approval, unless a later task can read its result or it has ``outlets``.
+    """
+    if not (request.arguments.get("edit") or request.arguments.get("allow_exclude")):
+        return
+    input_ids = _find_input_ids(request.task)
+    constants = _list_reviewed_constants(request.task)
+    reject_ids = dagchecks.resolve_reject_branch(request.task, request.arguments.get("on_reject"))
+    unvisited = sorted(request.task.downstream_task_ids.difference(reject_ids))
+    for name in unvisited:
+        task = request.dag.task_dict[name]
+        reads_result = tasks.may_read_output(task, request.task_id, ignored_key=XCom.VOTES)
+        if task.trigger_rule in _REPORTING_RULES or reads_result:
+            continue
+        if (
+            input_ids & _find_input_ids(task)
+            or _takes_any(task, constants)
+            or _shares_list(task, request.task)
+        ):
+            yield (
+                task,
+                f"{name} takes the input of {request.task_id}, which lacks the approver's corrections.",
+            )
+        else:
+            unvisited += sorted(task.downstream_task_ids.difference(unvisited))
+
+
+def may_pass_on_result(request: RequestTask) -> bool:
+    """Return whether a later task, or a Dag that an asset starts, can read the result of a request."""
+    later_tasks = request.task.get_flat_relatives(upstream=False)
+    return bool(request.task.outlets) or any(
+        tasks.may_read_output(task, request.task_id, ignored_key=XCom.VOTES) for task in later_tasks
+    )
+
+
+def _shares_list(task: Operator, approval: Operator) -> bool:
+    """Return whether both tasks expand over the same literal list."""
+    if not (isinstance(task, MappedOperator) and isinstance(approval, MappedOperator)):
+        return False
+    reviewed_lists = [value for value in list_expand_inputs(approval) if is_literal(value)]
+    return any(is_literal(value) and value in reviewed_lists for value in list_expand_inputs(task))
+
+
+def _find_input_ids(task: Operator) -> set[str]:
+    """Return the tasks whose results a task takes, as arguments of its function if it has one."""
+    values = [value for value in tasks.list_inputs(task, _FUNCTION_ARGUMENTS) if value is not None]
+    values = values or tasks.list_inputs(task)
+    pulled_ids = (templates.find_pulls(task.dag, value).task_ids for value in values if task.dag)
+    return tasks.find_source_ids(values).union(*pulled_ids)
+
+
+def _list_reviewed_constants(task: Operator) -> list[object]:
+    """Return the arguments that a function returns as its result. Any task may share the others."""
+    function = getattr(task, "python_callable", None)
+    if function is None or isinstance(task, MappedOperator):
+        return []
+    given = dict(zip(inspect.signature(function).parameters, vars(task)["op_args"], strict=False))
+    given |= vars(task)["op_kwargs"]
+    values = [given.get(name) for name in code.find_returned_names(function)]
+    # A template such as "{{ ds }}" identifies the run.
+    return [value for value in values if not isinstance(value, bool | None) and not is_template(value)]
+
+
+def _takes_any(task: Operator, constants: list[object]) -> bool:
+    args, kwargs = (vars(task).get(name) for name in _FUNCTION_ARGUMENTS)
+    given = [
+        *(args if isinstance(args, list | tuple) else ()),
+        *(kwargs.values() if isinstance(kwargs, dict) else ()),
+    ]
+    return any(value is constant for value in given for constant in constants)
+
+
+def find_ignored_answers(request: RequestTask) -> Problems:
+    """A request continues after an option such as Reject, but no later task reads the answer or branches."""
+    if request.has_custom_routing:
+        return
+    refusals = _list_continuing_refusals(request)
+    children = sorted(
+        task.task_id for task in request.task.downstream_list if task.trigger_rule not in _REPORTING_RULES
+    )
+    if not refusals or not children:
+        return
+    later_tasks = request.task.get_flat_relatives(upstream=False)
+    for task in later_tasks:
+        can_branch = task.inherits_from_skipmixin or task.task_type == "LoopGateOperator"
+        if can_branch or tasks.may_read_output(task, request.task_id):
+            return
+    reason = f"no task reads the answer to {request.task_id}"
+    working_ids = sorted(task.task_id for task in later_tasks if _does_work(task))
+    name = next((child for child in children if child in working_ids), (working_ids or children)[0])
+    yield request.task, f"{name} also runs after {refusals[0]!r}, because {reason}."
+
+
+def _list_continuing_refusals(request: RequestTask) -> list[str]:
+    """Return the options that sound like a refusal, and that skip nothing."""
+    if request.kind == "approval" and request.arguments.get("on_reject") == CONTINUE:
+        return [REJECT]
+    options = request.list_values("options") if request.kind in ("hitl", "entry") else []
+    return [option for option in options if isinstance(option, str) and option.lower() in _REFUSALS]
+
+
+def find_triggered_children(request: RequestTask) -> Problems:
+    """A task after an approval has ``start_from_trigger``, so the start check does not see its trigger."""
+    if request.kind in ("approval", "branch"):
+        yield from _find_triggered_tasks(request.task.downstream_list)
+
+
+def find_triggered_descendants(dag: CheckedDag) -> Problems:
+    """Like :func:`find_triggered_children`, for tasks at any distance."""
+    approval_ids = {request.task_id for request in dag.requests if request.kind in ("approval", "branch")}
+    for task, sentence in _find_triggered_tasks(dag.tasks):
+        if approval_ids & task.get_flat_relative_ids(upstream=True):
+            yield task, sentence
+
+
+def _find_triggered_tasks(candidates: Iterable[Operator]) -> Problems:
+    for task in candidates:
+        partial_kwargs = task.partial_kwargs if isinstance(task, MappedOperator) else {}
+        if partial_kwargs.get("start_from_trigger", task.start_from_trigger) and _does_work(task):
+            yield task, f"The trigger of {task.task_id} starts without a check of the approvals before it."

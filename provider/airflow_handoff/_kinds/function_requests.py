@@ -1,0 +1,401 @@
+"""Run the request of a decorated function. Only a task that opens or resumes one imports this module."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Any, NoReturn
+
+from airflow.sdk import Param
+from pydantic import BaseModel
+
+from airflow_handoff._arguments import computed_users, enforcement
+from airflow_handoff._kinds.computed import UNSET, Computed, Question
+from airflow_handoff._request.coroutines import await_result
+from airflow_handoff._request.function_arguments import select_context_values
+from airflow_handoff._request.parsing import arguments
+from airflow_handoff._request.runner import RequestRunner, build_revised_question
+from airflow_handoff._results import hints, unions
+from airflow_handoff._results.forms import form_secrets
+from airflow_handoff._results.forms.form_models import FilledForm
+from airflow_handoff._results.forms.prefilled import FormModel, list_prefilled_fields
+from airflow_handoff._results.held import HeldResult, ResultChanged, StoredProposal
+from airflow_handoff._schema import keys
+from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.hitl import PATCH_FIELDS, digest
+from airflow_handoff.hitl.fields.rendering import Layout
+from airflow_handoff.hitl.policy_fields import ANYONE
+from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
+from airflow_handoff.hitl.presentation.result import ENGLISH, get_correction_field_names, render_result
+from airflow_handoff.hitl.question import Answer, FormField
+from airflow_handoff.hitl.question import Question as AskedQuestion
+from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.validation import Refused
+
+if TYPE_CHECKING:
+    from airflow.sdk import Context
+
+    from airflow_handoff._request.definition import RequestArguments
+    from airflow_handoff._results.options import ResultOptions
+    from airflow_handoff._results.rounds.revisions import ResultReviser
+    from airflow_handoff.hitl.verdict import Revised
+    from airflow_handoff.operators.hitl import ApprovalOperator, HITLOperator
+
+_UNSET: Any = object()
+#: The resume argument with the fields that an instance of the form's model has prefilled.
+_PREFILLED_KEY = "prefilled"
+_NOT_REVISED_NOTICE = (
+    "Asked again: the revision did not replace the result, so it is computed and shown anew."
+)
+#: Never reword this. Requests and drafts store it, and nothing else tells it from a body that the Dag wrote.
+_NO_RESULT_BODY = "The task has produced no result."
+
+
+class FunctionRequest:
+    """The request of ``@task.hitl``, ``@task.hitl_entry`` or ``@task.hitl_branch``."""
+
+    def __init__(
+        self,
+        task: HITLOperator,
+        runner: RequestRunner,
+        function: Callable[..., Any],
+        form_model: type[BaseModel] | None,
+    ) -> None:
+        self.task = task
+        self.runner = runner
+        self.function = function
+        self.form_model = form_model
+
+    def create_state(self, *, is_new_request: bool = False) -> RequestState:
+        """Call the function, and return the request that it describes."""
+        value = call_decorated_function(self.task, self.runner.context)
+        question_fields = self._convert_to_question(value).said()
+        question = Question(**enforcement.drop_enforced_arguments(self.task, question_fields))
+        state = self._build_question_state(question, is_new_request)
+        if self.form_model is not None and (prefilled := list_prefilled_fields(question.form)):
+            self.runner.extra_kwargs[_PREFILLED_KEY] = prefilled
+            self._describe_model(self.form_model).check_initial_values(state.question.form)
+        return state
+
+    def _describe_model(self, model_class: type[BaseModel]) -> FormModel:
+        return FormModel(partial(FilledForm, model_class), self.runner.extra_kwargs.get(_PREFILLED_KEY, ()))
+
+    def _build_question_state(self, question: Question, is_new_request: bool) -> RequestState:
+        """Merge the function's question with the decorator's arguments."""
+        overrides = {name: value for name, value in question.said().items() if name != "result"}
+        if overrides.pop("before", None) is not None:
+            raise InvalidQuestion('"before" is supported only by @task.approval.')
+        if "form" in overrides:
+            self._check_form(overrides["form"])
+        request_args = apply_overrides(self.task, self.runner.arguments, overrides)
+        if isinstance(request_args.options, Computed):
+            raise InvalidQuestion(
+                f"{self.task.task_id!r} has no options. Pass them to the decorator or return them in a "
+                "Question."
+            )
+        if self.task.kind == "approval":
+            request_args = replace(request_args, read_result=lambda: question.result)
+        return self.runner.build_state(request_args, is_new_request=is_new_request)
+
+    def _convert_to_question(self, value: Any) -> Question:
+        """Convert the function's return value to a question.
+
+        :raises InvalidQuestion: If it is neither a string nor a question.
+        """
+        if isinstance(value, Question):
+            return value
+        if isinstance(value, AskedQuestion):
+            return Question(
+                subject=value.subject,
+                body=value.body,
+                options=value.options,
+                form=convert_fields_to_params(value.form),
+                assigned_users=[user.model_dump() for user in value.assigned_users] or UNSET,
+                multiple=value.multiple,
+            )
+        if value is None:
+            return Question()
+        if isinstance(value, str):
+            return Question(body=value)
+        raise InvalidQuestion(
+            f"{self.function.__qualname__} must return a string (the body) or a Question, got "
+            f"{type(value).__name__}."
+        )
+
+    def _check_form(self, form: Any) -> None:
+        model = type(form) if isinstance(form, BaseModel) else form
+        if hints.is_model(model) and model is not self.form_model:
+            raise InvalidQuestion(
+                f"{model.__qualname__} is not the form of {self.task.task_id!r}. Pass "
+                f"form={model.__qualname__} to the decorator. The Question can then provide an instance "
+                "with initial values."
+            )
+
+    def find_form_errors(self, answer: Answer, state: RequestState) -> Sequence[str]:
+        """Return the reasons why the task's model does not accept the answer, if it has a model."""
+        if self.form_model is None:
+            return ()
+        fill = self._describe_model(self.form_model).fill_with_answer
+        return arguments.collect_errors(fill, state.question.form, answer.params_input)
+
+    def find_missing_secrets(self, answer: Answer) -> Sequence[str]:
+        """Return the errors for the secrets of the task's model that a valid answer has not entered."""
+        if self.form_model is None:
+            return ()
+        filled_form = FilledForm(self.form_model, answer.params_input)
+        return arguments.collect_errors(form_secrets.check_secrets_are_entered, filled_form.model)
+
+    def build_return_value(self, state: RequestState, answer: Answer, standard_result: dict[str, Any]) -> Any:
+        """Return the standard result. If the form is a model, the values are an instance of it."""
+        if self.form_model is None:
+            return standard_result
+        filled_form = FilledForm(self.form_model, answer.params_input)
+        return {**standard_result, "params_input": filled_form.prepare_for_xcom()}
+
+
+class ResultRequest(FunctionRequest):
+    """The request of ``@task.approval``, which holds the function's result until it is approved."""
+
+    task: ApprovalOperator
+
+    def __init__(
+        self,
+        task: ApprovalOperator,
+        runner: RequestRunner,
+        function: Callable[..., Any],
+        form_model: type[BaseModel] | None,
+        options: ResultOptions,
+    ) -> None:
+        super().__init__(task, runner, function, form_model)
+        self.options = options
+
+    @property
+    def held_result(self) -> HeldResult:
+        """The result. The runner keeps it, because each hook of the operator creates its own request."""
+        runner = self.runner
+        if not isinstance(runner.held_result, HeldResult):
+            has_multiple_outputs = bool(self.task.multiple_outputs)
+            runner.held_result = HeldResult(self.options, runner, has_multiple_outputs=has_multiple_outputs)
+        return runner.held_result
+
+    def create_state(self, *, is_new_request: bool = False) -> RequestState:
+        """Return the request for the function's result, or for the first draft of an earlier attempt."""
+        build_state = partial(self._build_result_state, is_new_request=is_new_request)
+        if is_new_request and "revise" in self.runner.policy.callables:
+            return self._create_reviser().start_first_round(self._compute_question_fields, build_state)
+        return build_state(self._compute_question_fields())
+
+    def _create_reviser(self) -> ResultReviser:
+        from airflow_handoff._results.rounds.revisions import ResultReviser
+
+        return ResultReviser(self.held_result, Question)
+
+    def start_next_round(self, state: RequestState, verdict: Revised) -> RequestState:
+        """Return *state* with the draft of the next round."""
+        try:
+            return self._create_reviser().start_next_round(state, verdict)
+        except ResultChanged as change:
+            self._recompute_and_reopen(state, verdict.answer, f"Asked again: {change.reason}")
+
+    def _compute_question_fields(self) -> dict[str, Any]:
+        """Call the function, and return the fields of its :class:`Question`, including the result."""
+        value = call_decorated_function(self.task, self.runner.context)
+        if isinstance(value, (Question, AskedQuestion)):
+            question_fields = self._convert_to_question(value).said()
+        else:
+            question_fields = {"result": value}
+        if "result" not in question_fields:  # The body is the result.
+            question_fields["result"] = question_fields.get("body")
+            if "body" in question_fields:
+                question_fields["body"] = None
+        return question_fields
+
+    def _build_result_state(
+        self, question_fields: Mapping[str, Any], *, is_new_request: bool
+    ) -> RequestState:
+        question, stored_proposal = self._store_proposal(question_fields)
+        # A cursor can be read only once.
+        question = replace(question, result=stored_proposal.proposal.result)
+        return stored_proposal.attach_to_request(self._build_question_state(question, is_new_request))
+
+    def _store_proposal(self, question_fields: Mapping[str, Any]) -> tuple[Question, StoredProposal]:
+        """Store a result, and return the question that asks for its approval.
+
+        :param question_fields: The fields of a :class:`Question`, including the result.
+        """
+        question_fields = enforcement.drop_enforced_arguments(self.task, question_fields)
+        result = question_fields["result"]
+        hint = self.options.hint
+        if isinstance(result, BaseModel) and type(result) not in hints.list_members(hint):
+            raise InvalidQuestion(
+                f"{self.function.__qualname__} returns a {type(result).__qualname__}. Annotate "
+                f"it with `-> {type(result).__qualname__}`, or `-> {type(result).__qualname__} | Question`, "
+                "so that downstream tasks can deserialize the result."
+            )
+        body = question_fields.get("body", self.runner.arguments.body)
+        stored_proposal = self.held_result.store_proposal(result, question_fields.get("before"), body)
+        overrides = {name: value for name, value in question_fields.items() if name != "before"}
+        if self.options.edit or stored_proposal.proposal.table:
+            overrides["form"] = _build_review_form(self.runner, question_fields, stored_proposal)
+        if body is None and unions.is_result_missing(result, hint):
+            overrides["body"] = _NO_RESULT_BODY
+        shown_result = stored_proposal.shown_result
+        is_text = isinstance(result, str)
+        form_shows_result = self.options.edit is True and not is_text
+        if shown_result is None or shown_result.is_private or shown_result.table or form_shows_result:
+            return Question(**overrides), stored_proposal
+        if shown_result.value is None and question_fields.keys() == {"result"}:
+            raise InvalidQuestion(
+                f"The result has more than {MAX_CHARS:,} characters, which is the most that approvers can be "
+                'shown. Return less, or summarize it in "body".'
+            )
+        overrides["body"] = result if is_text else render_result(shown_result, ENGLISH, layout=Layout.EXACT)
+        return Question(**overrides), stored_proposal
+
+    def apply_revision(self, state: RequestState, revision: Any) -> RequestState:
+        """Replace the result too, so that the rejected one is never released.
+
+        :raises InvalidQuestion: If *revision* does not provide a new result.
+        """
+        is_partial = isinstance(revision, Question)
+        changes = revision.said() if is_partial else {}
+        result = changes.pop("result", _UNSET)
+        before = changes.pop("before", _UNSET)
+        if is_partial:
+            revision = Question(**changes)
+        new_question = state.replace_question(build_revised_question(state, revision)).question
+        if not is_partial:
+            changes["body"] = new_question.body
+        if result is _UNSET:
+            rejected_result = self.held_result.read_stored_result()
+            if rejected_result is None:
+                return state.replace_question(new_question, held=digest.hash_value(value=None))
+            self._check_body_is_result(state, rejected_result, changes.get("body"))
+            result = new_question.body
+        if changes.get("body") == _NO_RESULT_BODY:  # A new draft inherits the body of the previous round.
+            del changes["body"]
+        if "form" not in changes:
+            result_fields = {*self.held_result.fields, *get_correction_field_names(state)}
+            own_fields = {
+                name: field for name, field in new_question.form.items() if name not in result_fields
+            }
+            changes["form"] = convert_fields_to_params(own_fields)
+        if before is _UNSET:
+            before = self.held_result.read_stored_result(keys.XCom.BEFORE) if state.files else None
+        question_fields = {"body": self.runner.arguments.body, **changes, "result": result, "before": before}
+        review_question, stored_proposal = self._store_proposal(question_fields)
+        question = Question(body=review_question.body, form=review_question.form).changing(new_question)
+        return stored_proposal.attach_to_request(state.replace_question(question))
+
+    def _check_body_is_result(self, state: RequestState, rejected: Any, new_body: str | None) -> None:
+        was_body = isinstance(rejected, str) and (state.question.body or "").endswith(rejected)
+        if not was_body or new_body is None:
+            raise InvalidQuestion(
+                f'"revise" changed the question of {self.task.task_id!r} but not its result, so the rejected '
+                "result would be released. Return airflow_handoff.decorators.Question(result=...)."
+            )
+
+    def _recompute_and_reopen(self, state: RequestState, answer: Answer, reason: str) -> NoReturn:
+        """Run the function again and reopen the request, because the stored result was not the one shown."""
+        new_state = self.create_state()
+        notice = f"**{reason}**"
+        body = "\n\n".join(filter(None, (notice, new_state.question.body)))
+        question = new_state.question.model_copy(update={"body": body})
+        retained: dict[str, object] = {
+            "refused": state.refused,
+            "deadline": state.deadline,
+            "round": state.round,
+            "result_round": state.round,
+            "earlier": (*state.earlier, *state.votes),
+        }
+        if new_state.result is not None:
+            retained["result"] = new_state.result.model_copy(update={"notice": notice})
+        new_state = new_state.model_copy(update=retained).replace_question(question)
+        self.runner.discard_answer_and_reopen(new_state, Refused((reason,), answer=answer))
+
+    def build_return_value(self, state: RequestState, answer: Answer, standard_result: dict[str, Any]) -> Any:
+        """Release the approved result, or ask again if it is not the one that was shown."""
+        if self.task.APPROVE not in answer.chosen_options:
+            return None  # A rejected result is never passed downstream.
+        try:
+            release = self.held_result.compute_approved_release(state, answer)
+        except ResultChanged as change:
+            self._recompute_and_reopen(state, answer, f"Asked again: {change.reason}")
+        if release.result is not None and state.result_round < state.round:
+            self._recompute_and_reopen(state, answer, _NOT_REVISED_NOTICE)
+        return self.held_result.publish_release(state, answer, release)
+
+
+def _build_review_form(
+    runner: RequestRunner, question_fields: Mapping[str, Any], stored_proposal: StoredProposal
+) -> dict[str, Any]:
+    """Return the fields that correct the result, followed by the request's own."""
+    if "form" in question_fields:
+        own_params = form_secrets.build_params_without_secrets(question_fields["form"])
+    else:
+        own_params = convert_fields_to_params(runner.arguments.form)
+    editable = stored_proposal.proposal.fields
+    table = stored_proposal.proposal.table
+    duplicates = own_params.keys() & editable.keys()
+    if table:
+        duplicates |= {*own_params, *editable} & set(PATCH_FIELDS)
+    if duplicates:
+        raise InvalidQuestion(
+            f"{sorted(duplicates)!r} are fields of both the form and the result. Rename the form fields."
+        )
+    patch_params = table.build_patch_params() if table else {}
+    return {**editable, **patch_params, **own_params}
+
+
+def call_decorated_function(operator: Any, context: Context) -> Any:
+    """Call the decorated function, passing context values by parameter name as ``@task`` does."""
+    values = select_context_values(operator, context)
+    value = operator.python_callable(*operator.op_args, **operator.op_kwargs, **values)
+    return await_result(value)
+
+
+def convert_fields_to_params(form: Mapping[str, FormField]) -> dict[str, Param]:
+    """Convert form fields back to params."""
+    params = {}
+    for name, field in form.items():
+        if field.has_default:
+            params[name] = Param(field.value, description=field.description, schema=dict(field.schema))
+        else:
+            params[name] = Param(description=field.description, schema=dict(field.schema))
+    return params
+
+
+def apply_overrides(
+    operator: HITLOperator, request_args: RequestArguments, overrides: Mapping[str, Any]
+) -> RequestArguments:
+    """Return the arguments with computed values. ``approve_if`` can read them from the operator."""
+    values = dict(overrides)
+    if isinstance(values.get("defaults"), str):
+        values["defaults"] = [values["defaults"]]
+    if "form" in values:
+        params = form_secrets.build_params_without_secrets(values["form"])
+        values["form"] = arguments.build_form_fields(params, dag=operator.get_dag())
+        operator.params = arguments.build_default_params(values["form"])
+    empty_restrictions = request_args.empty_restrictions
+    if "assigned_users" in values:
+        users = _choose_users(values["assigned_users"], request_args)
+        values["assigned_users"] = users
+        empty_restrictions -= {"assigned_users"}
+        if computed_users.is_nobody(users):
+            empty_restrictions |= {"assigned_users"}
+    for name, value in values.items():
+        setattr(operator, name, value)
+    return replace(request_args, empty_restrictions=empty_restrictions, **values)
+
+
+def _choose_users(computed: object, request_args: RequestArguments) -> object:
+    """Return the users that a function has computed, or the decorator's instead of ``None``."""
+    if isinstance(computed, Iterator):
+        return list(computed)
+    if computed is not None:
+        return computed
+    has_only_groups = request_args.assigned_users is None and request_args.effective_policy.fields.get(
+        "groups"
+    )
+    return ANYONE if has_only_groups else request_args.assigned_users  # The groups restrict it.

@@ -1,0 +1,1 @@
+"""What a retry or a clear keeps of the earlier attempts of a task."""

@@ -1,0 +1,1 @@
+"""The attachments and uploaded files of a request."""

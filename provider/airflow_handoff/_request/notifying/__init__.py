@@ -1,0 +1,1 @@
+"""Send the notifications of a request, and retry those that fail."""

@@ -1,0 +1,1 @@
+"""The checks of a request that run when its Dag is parsed."""

@@ -1,0 +1,1 @@
+"""The drafts of a request with ``revise``."""

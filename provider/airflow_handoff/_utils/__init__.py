@@ -1,0 +1,1 @@
+"""Helpers that several packages share. They import neither Airflow nor the rest of Handoff."""
