@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import pytest
 from airflow.sdk import Param
+from selenium.webdriver import Keys
 from tests.model.browser.tab import Tab
 from tests.model.browser.test_enter import finish, open_question
 from tests.model.browser.users import APPROVE
@@ -78,3 +79,46 @@ def test_no_secret_is_stored_and_the_page_says_which_are_missing(airflow, site, 
         assert [label.lower() for label in labels] == ["pin", "extra", "db, api key"]
     tab.submit(APPROVE)
     assert finish(run, site) == [[{"id": "db", "api_key": "hunter-cell"}]]
+
+
+def test_a_deleted_date_does_not_return(airflow, site, browser):
+    params = {"day": Param("2027-02-01", type=["string", "null"], format="date"), "note": "a"}
+    run, tab = open_question(airflow, site, browser, HITLOperator, options=["OK"], params=params)
+    browser.run("document.querySelector('#field-0').focus()")
+    for key in (Keys.BACKSPACE, Keys.TAB, Keys.BACKSPACE, Keys.TAB, Keys.BACKSPACE):
+        browser.press(key)
+    tab.type("#field-1", "b")
+    tab.reload()
+    tab.submit("[name=option]")
+    assert finish(run, site)[0]["params_input"] == {"day": None, "note": "b"}
+
+
+def test_an_outdated_copy_is_not_restored_after_the_storage_was_full(airflow, site, browser):
+    _, tab = open_question(airflow, site, browser, HITLOperator, options=["OK"], params={"note": "a"})
+    tab.type("#field-0", "old")
+    browser.run("Storage.prototype.setItem = () => { throw new DOMException('', 'QuotaExceededError'); }")
+    tab.type("#field-0", "new")
+    with tab.open_second_tab():
+        assert browser.find("#field-0").get_property("value") == "a"
+    browser.run("document.querySelector('#answer').dataset.kept = ''")  # Leave without the warning.
+
+
+def test_the_input_of_another_deployment_on_the_host_is_left_alone(airflow, site, browser):
+    run, tab = open_question(airflow, site, browser, HITLOperator, options=["OK"], params={"note": "a"})
+    tab.type("#field-0", "of staging")
+    browser.run("""
+      const key = JSON.parse(document.querySelector('#answer').dataset.draft).saved.owner;
+      localStorage[`${key}@/staging/handoff`] = localStorage[key];
+      delete localStorage[key]""")
+    tab.reload()
+    assert tab.read_value("#field-0") == "a"
+    tab.submit("[name=option]")
+    finish(run, site)
+    tab.open()
+    assert "of staging" in browser.run(_READ_STORAGE)
+
+
+def test_no_button_is_in_view_before_the_end_of_a_long_form(airflow, site, browser):
+    params = {f"field_{number}": Param("a\nb", type="string") for number in range(12)}
+    open_question(airflow, site, browser, HITLOperator, options=["OK"], params=params)
+    assert browser.run("return document.querySelector('.actions').getBoundingClientRect().top > innerHeight")

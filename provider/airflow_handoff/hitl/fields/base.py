@@ -23,10 +23,12 @@ class Formats:
     """A user's conventions for numbers and dates.
 
     :param locale: A Babel locale identifier, or ``None`` for the notation of JSON and ISO 8601.
+    :param pads_years: Whether the year 27 is written as 0027. Text that is part of a digest has 27.
     """
 
     locale: str | None = None
     zone: tzinfo = UTC
+    pads_years: bool = True
 
 
 CANONICAL = Formats()

@@ -17,6 +17,8 @@ from airflow_handoff.hitl.fields.base import FieldType, Formats, InvalidInput, P
 ZONED = "zoned"
 _UNITS = {"d": "days", "h": "hours", "m": "minutes", "s": "seconds"}
 _AMOUNT = re.compile(r"(\d{1,12}(?:\.\d{1,6})?) ?(d(?:ays?)?|h(?:ours?)?|m(?:in(?:utes?)?)?|s(?:econds?)?) ?")
+#: A capital M that follows no hours, or any M before days.
+_MAY_BE_MONTHS = re.compile(r"^[^hH]*M(?![iI])|[mM] ?[\d.]+ ?[dD]")
 
 
 def _parse_iso(type_name: str, value: object) -> Any:
@@ -38,12 +40,31 @@ def _format_clock(value: datetime | time) -> str:
     return value.replace(tzinfo=None).isoformat(timespec=timespec)
 
 
-def _format_date(day: date, formats: Formats) -> str:
+@functools.cache
+def _find_date_pattern(locale: str, *, pads_years: bool) -> str:
+    """Return the locale's shortest pattern that names the month."""
+    from babel import Locale
+
+    skeletons = Locale.parse(locale).datetime_skeletons
+    patterns = [str(skeletons[name].pattern) for name in ("yMMMd", "yMMMMd") if name in skeletons]
+    pattern = next((pattern for pattern in patterns if "MMM" in pattern), patterns[0])
+    return re.sub(r"('[^']*')|y+", lambda match: match[1] or "yyyy", pattern) if pads_years else pattern
+
+
+def format_day(day: date, formats: Formats) -> str:
+    """Format a date with the name of its month, and the whole year."""
     if formats.locale is None:
         return day.isoformat()
     from babel.dates import format_date
 
-    return format_date(day, locale=formats.locale)
+    return format_date(day, _find_date_pattern(formats.locale, pads_years=formats.pads_years), formats.locale)
+
+
+def _require_whole_year(year: int, field_type: FieldType) -> None:
+    """Refuse a year such as 27, which a browser's date input submits as 0027."""
+    limits = (limit for keyword, limit in field_type.schema.items() if keyword.startswith("formatM"))
+    if year < 1000 and not any(str(value).startswith("0") for value in (field_type.sample, *limits)):
+        raise InvalidInput("Enter the year with four digits")
 
 
 def _format_time(clock: time, formats: Formats) -> str:
@@ -64,7 +85,7 @@ def _to_user_zone(timestamp: datetime, formats: Formats) -> datetime:
 def format_datetime(timestamp: datetime, formats: Formats) -> str:
     """Format a timestamp in the user's time zone. A naive timestamp is not converted."""
     local = _to_user_zone(timestamp, formats)
-    return f"{_format_date(local.date(), formats)}, {_format_time(local.time(), formats)} {local:%Z}".strip()
+    return f"{format_day(local.date(), formats)}, {_format_time(local.time(), formats)} {local:%Z}".strip()
 
 
 class Date(FieldType):
@@ -82,10 +103,12 @@ class Date(FieldType):
         return str(self._load(value))
 
     def _format_for_display(self, value: Any, formats: Formats) -> str:
-        return _format_date(self._load(value), formats)
+        return format_day(self._load(value), formats)
 
     def _parse(self, text: str, formats: Formats) -> str:
-        return str(self._load(text))
+        day = self._load(text)
+        _require_whole_year(day.year, self)
+        return str(day)
 
 
 class Time(FieldType):
@@ -170,7 +193,7 @@ class DateTime(FieldType):
         if not timestamp.microsecond:
             return format_datetime(timestamp, formats)
         local = _to_user_zone(timestamp, formats)
-        return f"{_format_date(local.date(), formats)}, {local.time()} {local:%Z}".strip()
+        return f"{format_day(local.date(), formats)}, {local.time()} {local:%Z}".strip()
 
     def _load(self, value: Any) -> datetime:
         timestamp: datetime = _parse_iso("datetime", value)
@@ -187,6 +210,7 @@ class DateTime(FieldType):
 
     def _parse(self, text: str, formats: Formats) -> str:
         timestamp: datetime = _parse_iso("datetime", text)
+        _require_whole_year(timestamp.year, self)
         if timestamp.tzinfo or self.is_naive:
             return timestamp.isoformat()
         first, second = (timestamp.replace(tzinfo=formats.zone, fold=fold).isoformat() for fold in (0, 1))
@@ -212,7 +236,7 @@ class Duration(FieldType):
 
     def _format_for_input(self, value: Any, formats: Formats) -> str:
         duration = self._load(value)
-        if "M" in value.partition("T")[0]:  # Months have no fixed length.
+        if _has_months(value):  # Months have no fixed length.
             return str(value)
         length = abs(duration)
         seconds = f"{length.seconds % 60}.{length.microseconds:06}".rstrip("0").rstrip(".")
@@ -230,12 +254,26 @@ class Duration(FieldType):
         text = " ".join(text.split())
         unsigned = text.removeprefix("-").lower()
         if unsigned.startswith("p"):
-            self._load(text)  # Raises unless it is valid ISO 8601.
-            return text
+            length = self._load(text)
+            return text if _has_months(text.upper()) else _format_iso_duration(length)
         if not unsigned or _AMOUNT.sub("", unsigned):
             raise ValueError(f"not a duration: {text!r}")
+        if _MAY_BE_MONTHS.search(text):
+            raise InvalidInput("M can mean months. Enter days or minutes, for example 180d or 6min")
         parts = (timedelta(**{_UNITS[unit[0]]: float(amount)}) for amount, unit in _AMOUNT.findall(unsigned))
         length = sum(parts, timedelta())
-        if text.startswith("-"):
-            length = -length
-        return str(to_jsonable_python(length))
+        return _format_iso_duration(-length if text.startswith("-") else length)
+
+
+def _has_months(iso_duration: str) -> bool:
+    return "M" in iso_duration.partition("T")[0]
+
+
+def _format_iso_duration(duration: timedelta) -> str:
+    """Write days as days. Pydantic writes 365 of them as a year, which has no fixed length."""
+    length = abs(duration)
+    days = f"{length.days}D" if length.days else ""
+    rest = length - timedelta(days=length.days)
+    clock = str(to_jsonable_python(rest)).removeprefix("P") if rest or not days else ""
+    sign = "-" if duration < timedelta() else ""
+    return f"{sign}P{days}{clock}"

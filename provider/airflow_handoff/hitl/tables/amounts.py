@@ -8,9 +8,10 @@ from __future__ import annotations
 import functools
 import math
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from decimal import Decimal
+from itertools import pairwise
 from typing import Any
 
 from babel.numbers import get_currency_symbol, list_currencies
@@ -40,6 +41,7 @@ _CURRENCY_TERMS = re.compile(
 _UNIT_WORDS = frozenset({"unit", "uom"})
 #: Text such as a postal code, which would lose its leading zero as a number.
 _LEADING_ZERO = re.compile(r"0\d")
+_CLEAR_TOTAL = re.compile(r"sub-?total|\btotals?\W*$", re.IGNORECASE)
 
 
 @dataclass(frozen=True)
@@ -193,7 +195,7 @@ class _Planner:
                 return "a value is infinite"
             if not column.has_decimal_point and is_ambiguous(cell):
                 return f'the text "{cell}" can mean thousands or a fraction'
-        if key := self._find_total_row(column):
+        if key := self._find_total_row(column) or self._find_subtotal_row(column):
             return f"{self._review.format_row_label(key)} appears to be a total of other rows"
         return None
 
@@ -220,6 +222,46 @@ class _Planner:
         amounts = {key: column.read_amount(row) or Decimal(0) for key, row in rows.items()}
         total = sum(amounts.values())
         return next((key for key in candidates if total and math.isclose(2 * amounts[key], total)), None)
+
+    @functools.cached_property
+    def _total_names(self) -> dict[str, str]:
+        """The cell that has the word "total", by the key of its row."""
+        return {
+            key: cell.strip()
+            for key, row in self._review.proposed.items()
+            for cell in row.values()
+            if isinstance(cell, str) and "total" in cell.lower()
+        }
+
+    def _find_subtotal_row(self, column: AmountColumn) -> str | None:
+        """Return the key of a row that is named as a total, and has the sum of the rows next to it."""
+        names = self._total_names
+        clear_keys = {key for key, name in names.items() if _CLEAR_TOTAL.search(name)}
+        if matches := self._match_adjacent_sums(column, clear_keys, min_rows=1):
+            return matches[0]
+        # "Total North" is a total, and "Total Energies" a supplier, which may match once by chance.
+        matches = self._match_adjacent_sums(column, names.keys(), min_rows=2)
+        return matches[0] if matches and 2 * len(matches) >= len(names) else None
+
+    def _match_adjacent_sums(self, column: AmountColumn, keys: Collection[str], min_rows: int) -> list[str]:
+        """Return those *keys* whose amount is the sum of the rows back to the last one, or up to the next."""
+        if not keys:
+            return []
+        blocks: list[list[Decimal]] = [[]]
+        totals = {}
+        for key, row in self._review.proposed.items():
+            amount = column.read_amount(row) or Decimal(0)
+            if key in keys:
+                totals[key] = amount
+                blocks.append([])
+            else:
+                blocks[-1].append(amount)
+        sums = [sum(block) if len(block) >= min_rows else 0 for block in blocks]
+        return [
+            key
+            for (key, total), neighbors in zip(totals.items(), pairwise(sums), strict=True)
+            if total and any(math.isclose(total, neighbor) for neighbor in neighbors)
+        ]
 
     def _read_row_name(self, row: Row) -> str:
         """Return the first part of a row's key, or else its first cell that is not a number."""

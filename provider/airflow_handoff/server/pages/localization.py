@@ -15,6 +15,7 @@ from starlette.requests import Request
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff._utils.text import format_time_distance
 from airflow_handoff.hitl.fields import Formats
+from airflow_handoff.hitl.fields.temporal import format_day
 from airflow_handoff.server.errors import ApiError
 
 #: Set by the pages' script. Without JavaScript, times are in UTC.
@@ -79,7 +80,7 @@ def format_recent_time(timestamp: datetime, formats: Formats) -> str:
     locale = formats.locale or "en"
     if local.date() == datetime.now(formats.zone).date():
         return format_time(local.time(), "short", locale=locale)
-    return format_date(local.date(), locale=locale)
+    return format_day(local.date(), Formats(locale))
 
 
 def format_deadline(timestamp: datetime, formats: Formats, now: datetime | None = None) -> str:
@@ -98,7 +99,7 @@ def format_deadline(timestamp: datetime, formats: Formats, now: datetime | None 
         return f"tomorrow, {time_of_day}"
     if days_left < 7:
         return f"{format_date(day, 'EEEE', locale='en')}, {time_of_day}"
-    return f"{format_date(day, locale=locale)}, {time_of_day}"
+    return f"{format_day(day, Formats(locale))}, {time_of_day}"
 
 
 _GENERATED_ID = re.compile(r"(manual|scheduled|backfill|asset_[a-z]+|operator_triggered)__\d{4}-\d\d-\d\dT")

@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 
 from airflow_handoff.hitl.fields import Formats, InvalidInput, command_line, display, resolve_schema_type
 from airflow_handoff.hitl.presentation import markdown
+from airflow_handoff.hitl.presentation.result import ENGLISH
 from airflow_handoff.hitl.question import Answer, FormField, Question
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import Accepted, validate_answer
@@ -213,3 +214,50 @@ def test_tables_are_compared_by_cell_and_escaped() -> None:
         markdown.render_preview(source)
         == "Lines · Item: b | *c* &lt;, Unit price: 1.00 · Item: d, Unit price: 1,200.50"
     )
+
+
+@pytest.mark.parametrize(
+    ("text", "value"),
+    [
+        ("400d", "P400D"),
+        ("-400d 1h", "-P400DT1H"),
+        ("P1Y", "P365D"),
+        ("P6M", "P6M"),
+        ("0s", "PT0S"),
+        ("6m", "PT6M"),
+        ("6 MIN", "PT6M"),
+        ("1H 30M", "PT1H30M"),
+    ],
+)
+def test_a_duration_reaches_the_task_as_the_page_shows_it(text, value):
+    """Days never become years."""
+    assert resolve_schema_type({"type": "string", "format": "duration"}).parse(text, Formats("en")) == value
+
+
+@pytest.mark.parametrize("text", ["6M", "6 M", "1d 6M", "6m 3d"])
+def test_a_duration_that_may_mean_months_is_refused(text):
+    """The error has an example."""
+    with pytest.raises(InvalidInput, match="180d or 6min"):
+        resolve_schema_type({"type": "string", "format": "duration"}).parse(text, Formats("en"))
+
+
+@pytest.mark.parametrize(("name", "text"), [("date", "0027-02-03"), ("date-time", "0202-02-03T10:00")])
+def test_a_year_needs_four_digits_unless_the_field_is_that_early(name, text):
+    """A browser submits the typed year 27 as 0027."""
+    schema = {"type": "string", "format": name}
+    with pytest.raises(InvalidInput, match="four digits"):
+        resolve_schema_type(schema, "2027-01-01").parse(text, Formats("en"))
+    for early_type in (
+        resolve_schema_type(schema, text),
+        resolve_schema_type({**schema, "formatMinimum": "0001-01-01"}),
+    ):
+        assert early_type.parse(text, Formats("en")).startswith(text)
+
+
+def test_a_date_has_the_name_of_its_month_and_four_digits():
+    """English text in a digest keeps the short year."""
+    kind = resolve_schema_type({"type": "string", "format": "date"})
+    assert kind.format_for_display("0027-02-03", Formats("de")) == "3. Feb. 0027"
+    assert kind.format_for_display("0027-02-03", ENGLISH) == "Feb 3, 27"
+    for locale in locale_identifiers()[::10]:
+        assert "0027" in kind.format_for_display("0027-02-03", Formats(locale)), locale

@@ -48,7 +48,7 @@ def test_read_only_values_use_the_formats_of_the_reader():
     value = [{"sum": Decimal("1234567.80"), "at": datetime(2027, 1, 15, 14, 30, tzinfo=UTC)}]
     html = render_html(source(value, Formats("de")))
     assert '<td align="right" nowrap="">1.234.567,80</td>' in html
-    assert "<td>15.01.2027, 14:30 UTC</td>" in html
+    assert "<td>15. Jan. 2027, 14:30 UTC</td>" in html
 
 
 def test_user_content_is_escaped():

@@ -36,7 +36,7 @@ def test_relative_time_uses_whole_units(seconds: int, words: str) -> None:
     [
         (1, "UTC", "tomorrow, 06:35 UTC"),
         (4, "Europe/Berlin", "Monday, 07:35"),
-        (9, "Europe/Berlin", "10.01.2026, 07:35"),
+        (9, "Europe/Berlin", "10. Jan. 2026, 07:35"),
     ],
 )
 def test_deadline_has_its_hour(days: int, zone: str, words: str) -> None:

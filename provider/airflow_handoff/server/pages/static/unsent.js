@@ -8,6 +8,8 @@
   const BASE = "handoff-base:";
   const root = document.documentElement;
 
+  // Deployments below different paths of one host share the storage.
+  const SCOPE = root.dataset.home === "/handoff" ? "" : `@${root.dataset.home}`;
   const storedKeys = (prefix) => Object.keys(localStorage).filter((key) => key.startsWith(prefix));
 
   function read(key) {
@@ -20,11 +22,12 @@
     }
     const sent = document.querySelector("[data-sent-draft]");
     if (sent) {
-      localStorage.removeItem(sent.dataset.sentDraft);
-      sessionStorage.removeItem(BASE + sent.dataset.sentDraft);
+      localStorage.removeItem(sent.dataset.sentDraft + SCOPE);
+      sessionStorage.removeItem(BASE + sent.dataset.sentDraft + SCOPE);
     }
     const closed = document.querySelector("[data-obsolete-drafts]");
     for (const key of closed ? storedKeys(closed.dataset.obsoleteDrafts) : []) {
+      if (key.replace(/^[^@]*/, "") !== SCOPE) continue;
       localStorage.removeItem(key);
       closed.hidden = false;
     }
@@ -49,16 +52,16 @@
   }
 
   function replaceChanges(saved, changes) {
-    const draft = { ...saved, cells: dictionary(), replaced: dictionary(), excluded: dictionary(), included: [], fields: {} };
+    const input = { ...saved, cells: dictionary(), replaced: dictionary(), excluded: dictionary(), included: [], fields: {} };
     for (const [path, json] of changes) {
       const [part, key, column] = JSON.parse(path);
       const value = JSON.parse(json);
-      if (part === "fields") draft.fields = value;
-      else if (part === "included") draft.included.push(key);
-      else if (part === "excluded") draft.excluded[key] = value;
-      else draft[part][key] = { ...draft[part][key], [column]: value };
+      if (part === "fields") input.fields = value;
+      else if (part === "included") input.included.push(key);
+      else if (part === "excluded") input.excluded[key] = value;
+      else input[part][key] = { ...input[part][key], [column]: value };
     }
-    return draft;
+    return input;
   }
 
   function listDifferences(left, right) {
@@ -68,7 +71,7 @@
   // Changes mean the same only if they were made to the same values, and typed in the same formats.
   const haveSameOrigin = (left, right) => ["ti_id", "digest", "locale", "zone"].every((name) => left[name] === right[name]);
 
-  // Apply what this tab has changed since *base* to the stored draft, which other tabs also change.
+  // Apply what this tab has changed since *base* to the stored input, which other tabs also change.
   function merge(base, saved, stored) {
     const [baseChanges, ownChanges, storedChanges] = [base, saved, stored].map(listChanges);
     if (!listDifferences(baseChanges, storedChanges).length) return { saved, isLossy: false };
@@ -85,16 +88,30 @@
   }
 
   function write(saved, isLossy) {
-    if (!listChanges(saved).size) localStorage.removeItem(saved.owner);
-    else localStorage.setItem(saved.owner, JSON.stringify({ saved, isLossy, expires: Date.now() + LIFETIME_MS }));
+    const key = saved.owner + SCOPE;
+    try {
+      if (!listChanges(saved).size) localStorage.removeItem(key);
+      else localStorage.setItem(key, JSON.stringify({ saved, isLossy, expires: Date.now() + LIFETIME_MS }));
+    } catch (error) {
+      localStorage.removeItem(key); // The storage is full, and an outdated copy must not be restored.
+      throw error;
+    }
   }
 
-  // The base is the draft that this tab showed last.
-  const readBase = (owner) => JSON.parse(sessionStorage.getItem(BASE + owner));
-  const writeBase = (saved) => sessionStorage.setItem(BASE + saved.owner, JSON.stringify(saved));
+  // Earlier releases stored without the scope. The ID of the attempt shows that the copy is this deployment's.
+  function adoptUnscopedCopy({ owner, ti_id: attempt }) {
+    const entry = SCOPE && read(owner);
+    if (entry?.saved?.ti_id !== attempt) return;
+    localStorage.removeItem(owner);
+    write(entry.saved, entry.isLossy);
+  }
+
+  // The base is the unsent input that this tab showed last.
+  const readBase = (owner) => JSON.parse(sessionStorage.getItem(BASE + owner + SCOPE));
+  const writeBase = (saved) => sessionStorage.setItem(BASE + saved.owner + SCOPE, JSON.stringify(saved));
 
   function reportOtherTabs(saved) {
-    const entry = read(saved.owner);
+    const entry = read(saved.owner + SCOPE);
     const storedChanges = entry ? listChanges(entry.saved) : new Map();
     document.querySelector("#other-tab").hidden = !listDifferences(listChanges(saved), storedChanges).length;
     document.querySelector("#replaced-changes").hidden = !entry?.isLossy;
@@ -106,7 +123,7 @@
   // The attribute data-kept tells handoff.js that leaving the page loses nothing.
   function store(form, saved) {
     delete form.dataset.kept;
-    const entry = read(saved.owner);
+    const entry = read(saved.owner + SCOPE);
     const merged = entry ? merge(readBase(saved.owner) ?? entry.saved, saved, entry.saved) : { saved };
     write(merged.saved, Boolean(merged.isLossy || entry?.isLossy));
     writeBase(saved);
@@ -121,9 +138,10 @@
   }
 
   function record(form, { saved, keys, columns, reasons, initialReasons, secrets }, control) {
-    if (control.validity.badInput) return; // A partly entered date would read as empty.
     const mayBeSecret = secrets.includes(control.name) || (control.name !== "comment" && hasNewJsonNames(control));
-    const texts = mayBeSecret ? null : new FormData(form).getAll(control.name);
+    // A partly entered date is kept as empty. Chromium reports no input when its last part is deleted.
+    const entered = control.validity.badInput ? [""] : new FormData(form).getAll(control.name);
+    const texts = mayBeSecret ? null : entered;
     const [kind, line, column] = control.name.split("-");
     const key = keys[line];
     if (kind === "c") {
@@ -155,7 +173,7 @@
     const blocked = [answer, ...document.querySelectorAll("[form=answer]")];
     for (const element of blocked) element.inert = true;
     form.addEventListener("reset", () => {
-      localStorage.removeItem(saved.owner);
+      localStorage.removeItem(saved.owner + SCOPE);
       writeBase(replaceChanges(saved, new Map()));
       offer.hidden = true;
       for (const element of blocked) element.inert = false;
@@ -197,11 +215,12 @@
     }
     for (const part of ["cells", "excluded", "replaced"]) saved[part] = dictionary(saved[part]);
     page.initialReasons = dictionary(saved.excluded);
+    adoptUnscopedCopy(saved);
     const restoring = document.querySelector("#restore");
-    const earlier = read(saved.owner)?.saved;
+    const earlier = read(saved.owner + SCOPE)?.saved;
     form.addEventListener("input", ({ target }) => record(form, page, target));
     addEventListener("submit", numberSubmission);
-    addEventListener("storage", ({ key }) => key === saved.owner && reportOtherTabs(saved));
+    addEventListener("storage", ({ key }) => key === saved.owner + SCOPE && reportOtherTabs(saved));
     document.querySelector("#other-tab button").addEventListener("click", () => reopen(form));
     // A page from the back-forward cache does not have the changes that were made after it.
     addEventListener("pageshow", (event) => event.persisted && "kept" in form.dataset && reopen(form));

@@ -139,6 +139,8 @@ def test_a_currency_follows_only_an_amount_that_is_in_it(name, expected):
     [
         (["a", "b", "All"], [100, 200, 300], "All appears to be a total"),
         (["a", "b", "All"], [100, 200, 150], "All appears to be a total"),
+        (["a", "b", "Subtotal 1", "c", "Subtotal 2"], [100, 200, 300, 82, 82], "Subtotal 1 appears to be"),
+        (["Total North", "a", "b", "Total South", "c", "d"], [3, 1, 2, 9, 4, 5], "Total North appears to be"),
         (["Total", "a", "b"], [300, 200, 100], "Total appears to be a total"),
         (["a", "b", "Gesamt"], [0.1, 0.2, 0.1 + 0.2], "Gesamt appears to be a total"),
         (["a", "b"], ["1.250", "900"], '"1.250" can mean'),
@@ -164,6 +166,8 @@ def test_one_coincidence_does_not_withhold_a_sum():
     """One row is named Total, which can also be the name of a company."""
     assert summed({"amount": [100, 200, 300]}) == {"Amount": ["600"]}
     assert summed({"name": ["Total", "Shell"], "amount": [1, 2]}, key="name") == {"Amount": ["3"]}
+    suppliers = {"name": ["A-1", "A-2", "Total Energies", "A-3"], "amount": [5, 1, 7, 7]}
+    assert summed(suppliers, key="name") == {"Amount": ["20"]}
     assert summed({"amount": ["1.250", "0.125"]}) == {"Amount": ["1.375"]}
 
 
