@@ -17,7 +17,7 @@ import tempfile
 import time
 import uuid
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
 from types import TracebackType
@@ -65,6 +65,7 @@ class Stack(AirflowApi):
 
     #: The garbage collector's threshold in each component. A high one makes Airflow start faster.
     gc_threshold: int | None = None
+    has_second_scheduler = False
 
     def __init__(
         self,
@@ -163,6 +164,8 @@ class Stack(AirflowApi):
             names.append("triggerer")
         if self.executor == "CeleryExecutor":
             names.append("worker")
+        if self.has_second_scheduler:
+            names.append("second-scheduler")
         return tuple(names)
 
     @property
@@ -317,6 +320,14 @@ class Stack(AirflowApi):
         component = self._components.pop(name)
         kill_components([component])
         self._ended.append(component)
+
+    def terminate(self, name: str) -> None:
+        """Stop a component as a deployment does: with SIGTERM, and with SIGKILL after 30 seconds."""
+        process = self._components[name].process
+        process.terminate()
+        with suppress(subprocess.TimeoutExpired):
+            process.wait(timeout=30)
+        self.stop(name)
 
     @property
     def pids(self) -> dict[str, int]:

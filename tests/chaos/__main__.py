@@ -44,7 +44,7 @@ def environment(smtp_port):
         "AIRFLOW__SCHEDULER__TASK_QUEUED_TIMEOUT": "60",
         "AIRFLOW__SCHEDULER__TASK_QUEUED_TIMEOUT_CHECK_INTERVAL": "10",
         "AIRFLOW__SCHEDULER__NUM_STUCK_IN_QUEUED_RETRIES": "100",
-        "AIRFLOW__SCHEDULER__ORPHANED_TASKS_CHECK_INTERVAL": "15",
+        **outages.SETTINGS,
     }
 
 
@@ -58,13 +58,11 @@ def orphans(since):
 
 
 def survive_outage(cluster, run_id, choices):
-    """Stop both API servers for a Dag without retries, and return the violations. No other fault occurs."""
+    """Stop both API servers, restart both schedulers meanwhile, and return the violations."""
     try:
         cluster.wait_healthy()
-        outages.open_requests(cluster, run_id)
-        outages.interrupt_requests(cluster, run_id, choices.uniform(100, 130))
         cluster.faults["all api-servers"] += 1
-        outages.finish_requests(cluster, run_id)
+        outages.survive(cluster, run_id, choices.uniform(180, 200))
     except Exception as error:
         return [f"outage/{run_id}: {error!r}"]
     return []

@@ -26,14 +26,11 @@ WEIGHTS = {
 class FaultyCluster(Cluster):
     """Two API servers, two schedulers and a Celery worker that are restarted if they die."""
 
+    has_second_scheduler = True
+
     def __init__(self, *arguments, **options):
         super().__init__(*arguments, database="postgresql", executor="CeleryExecutor", **options)
         self.faults = Counter()
-
-    @property
-    def component_names(self):
-        """The components, with a second scheduler."""
-        return (*super().component_names, "second-scheduler")
 
     def restart_dead_components(self):
         """Do what a process supervisor does in production."""

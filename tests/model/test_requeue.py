@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import inspect
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from types import SimpleNamespace
 
 import pytest
 from airflow.executors.base_executor import BaseExecutor
+from airflow.jobs.job import Job
+from airflow.jobs.scheduler_job_runner import SchedulerJobRunner
 from airflow.models.taskinstance import TaskInstance
 from airflow.providers.standard.operators.hitl import ApprovalOperator
 from airflow.utils.session import create_session
 from dev.payments import Payments
+from sqlalchemy import delete
 from tests.model.reviews import Review
 
 from airflow_handoff._airflow import requeue
@@ -27,16 +32,21 @@ class Scheduler:
         self.run, self.airflow, self.executor = run, run.airflow, BaseExecutor()
         self.requeuer = requeue.Requeuer()
 
-    def fail_start(self):
-        """Report that the scheduled task has failed, and return whether that is left to Airflow."""
+    def queue(self, job_id=1):
+        """Queue the scheduled task, and return it."""
         (ti,) = self.airflow.schedule(self.run.dag_id)
         with create_session() as session:
             queued = session.get(TaskInstance, ti.id)
             queued.state, queued.queued_dttm, queued.queued_by_job_id = (
                 "queued",
                 datetime.now(UTC),
-                1,
+                job_id,
             )
+        return ti
+
+    def fail_start(self):
+        """Report that the scheduled task has failed, and return whether that is left to Airflow."""
+        ti = self.queue()
         self.executor.fail(
             self.executor.get_task_key(ti) if hasattr(self.executor, "get_task_key") else ti.key
         )
@@ -47,6 +57,52 @@ class Scheduler:
         """Run the loop after this time."""
         self.airflow.clock.shift(timedelta(seconds=seconds))
         self.requeuer.process_events(self.executor, job_id=1)
+
+
+class KubernetesExecutor(BaseExecutor):
+    """Records the tasks whose pods it would delete."""
+
+    revoked = ()
+
+    def revoke_task(self, *, ti):
+        self.revoked += (ti.task_id,)
+
+
+@pytest.fixture
+def start_scheduler(monkeypatch):
+    """Starts Airflow's scheduler as the plugin extends it, without its loop."""
+    runner_class = type("Runner", (SchedulerJobRunner,), {})
+    monkeypatch.setattr("airflow.jobs.scheduler_job_runner.SchedulerJobRunner", runner_class)
+    requeue.wrap_scheduler()
+
+    def start():
+        executor = KubernetesExecutor()
+        job = Job(job_type="SchedulerJob", state="running")
+        with create_session(scoped=False) as session:
+            session.add(job)
+        job.executors = [executor]  # Airflow 3.1 takes them from the job.
+        has_argument = "executors" in inspect.signature(SchedulerJobRunner).parameters
+        runner = runner_class(job, **({"executors": [executor]} if has_argument else {}))
+        runner.read_reports = partial(
+            runner_class._process_executor_events.handoff_requeuer.process_events, executor, job.id
+        )
+        return runner
+
+    yield start
+    with create_session() as session:
+        session.execute(delete(Job))
+
+
+def replace_scheduler(run, start_scheduler, state="queued"):
+    """Let a scheduler die with the task that it has queued, and return its successor."""
+    ti = Scheduler(run).queue(start_scheduler().job.id)
+    with create_session() as session:
+        session.get(TaskInstance, ti.id).state = state
+    run.airflow.clock.shift(timedelta(minutes=1))
+    successor = start_scheduler()
+    successor.adopt_or_reset_orphaned_tasks()
+    successor.read_reports()
+    return successor
 
 
 def vote(run, user, task_id="review"):
@@ -109,6 +165,61 @@ def test_a_request_of_another_provider_is_left_to_airflow(airflow):
     run = Payments(airflow, lambda: ApprovalOperator(task_id="ask", subject="Pay?"))
     vote(run, "ada", "ask")
     assert Scheduler(run).fail_start()
+
+
+def test_votes_survive_the_restart_of_the_scheduler_that_queued_their_task(airflow, start_scheduler):
+    run = Review(airflow, "Pay", **QUORUM)
+    run.approve("ada")
+    vote(run, "bob")
+    for _ in range(2):
+        replace_scheduler(run, start_scheduler)
+    airflow.advance(run.dag_id)
+    assert (run.paid, airflow.task_instance(run.dag_id, "review").try_number) == (["Pay"], 1)
+
+
+@pytest.mark.parametrize(("on_timeout", "is_adopted"), [("reject", True), ("auto_approve", False)])
+def test_an_overdue_orphan_is_adopted_unless_its_timeout_would_approve(
+    airflow, start_scheduler, on_timeout, is_adopted
+):
+    run = Review(airflow, "Pay", on_timeout=on_timeout, response_timeout=timedelta(minutes=20))
+    airflow.clock.shift(timedelta(minutes=21))
+    replace_scheduler(run, start_scheduler)
+    assert (run.state("review") == "scheduled") == is_adopted
+
+
+def test_airflow_resets_an_orphan_that_has_started_or_belongs_to_another_provider(airflow, start_scheduler):
+    started = Review(airflow, "Pay")
+    vote(started, "ada")
+    replace_scheduler(started, start_scheduler, "running")
+    standard = Payments(airflow, lambda: ApprovalOperator(task_id="ask", subject="Pay?"))
+    vote(standard, "ada", "ask")
+    replace_scheduler(standard, start_scheduler)
+    assert (started.state("review"), standard.state("ask")) == (None, None)
+
+
+@pytest.mark.parametrize(("is_standard", "minutes"), [(False, 77), (True, 33)])
+def test_a_request_that_no_worker_fetches_is_queued_again_for_an_hour(
+    airflow, start_scheduler, is_standard, minutes
+):
+    """An Edge worker reports no failure, so the task looks stuck."""
+    standard = partial(ApprovalOperator, task_id="review", subject="Pay?")
+    run = Payments(airflow, standard) if is_standard else Review(airflow, "Pay")
+    vote(run, "ada")
+    runner, waited_minutes = start_scheduler(), 0
+    while run.state("review") != "failed" and waited_minutes < 120:
+        Scheduler(run).queue(runner.job.id)
+        airflow.clock.shift(timedelta(minutes=11))
+        waited_minutes += 11
+        runner._handle_tasks_stuck_in_queued()
+    assert waited_minutes == minutes
+
+
+def test_the_pod_of_a_failed_start_is_deleted(airflow):
+    run = Review(airflow, "Pay")
+    vote(run, "ada")
+    scheduler = Scheduler(run)
+    scheduler.executor = KubernetesExecutor()
+    assert (scheduler.fail_start(), scheduler.executor.revoked) == (False, ("review",))
 
 
 def test_a_changed_scheduler_is_left_alone(monkeypatch):

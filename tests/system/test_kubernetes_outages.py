@@ -55,6 +55,7 @@ def test_a_timer_runs_after_an_outage_of_the_api_server(k8s):
     k8s.start("api-server")
     k8s.wait_healthy()
     finish_escalated_request(run)
+    k8s.until("the failed pod to be deleted", lambda: pod.removed)
 
 
 def finish_escalated_request(run):

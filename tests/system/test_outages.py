@@ -82,11 +82,11 @@ def test_a_program_that_is_killed_during_an_outage_is_retried(tmp_path):
         ("3.1", "LocalExecutor"),
     ],
 )
-def test_requests_survive_an_outage_without_retries(version, executor):
+def test_requests_survive_an_outage_in_which_the_schedulers_restart(version, executor):
     """A request whose deadline passes meanwhile fails, and so does one of the standard provider."""
     users = {"admin": "admin", "ada": "user", "bob": "user"}
     options = {"database": "postgresql", "executor": executor, "users": users, "dag_files": ["outage.py"]}
-    with Stack(version, ROOT / "tests/chaos/dags", **options) as stack:
-        outages.open_requests(stack, "run")
-        outages.interrupt_requests(stack, "run", seconds=100)
-        outages.finish_requests(stack, "run")
+    stack = Stack(version, ROOT / "tests/chaos/dags", env=outages.SETTINGS, **options)
+    stack.has_second_scheduler = True
+    with stack:
+        outages.survive(stack, "run", seconds=180)

@@ -298,13 +298,17 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         Patch(
             "requeue",
             ("_airflow.requeue", "_store.resumed_tasks"),
-            "Wraps the private method that reads an executor's reports. If one is a failure, this adds one "
-            "query. If the method has changed, the scheduler is left alone.",
+            "Wraps the methods that read an executor's reports, adopt the tasks of a stopped scheduler, and "
+            "count how often a task was stuck. A failure, an adoption or a stuck task adds one query. A "
+            "method that has changed is left alone.",
             "Schedules a resumed request again if no worker could start it, so that it keeps its votes.",
             requires=(
                 "airflow.jobs.scheduler_job_runner:SchedulerJobRunner._process_executor_events"
                 "(executor, session)",
+                "airflow.jobs.scheduler_job_runner:SchedulerJobRunner.adopt_or_reset_orphaned_tasks",
+                "airflow.jobs.scheduler_job_runner:SchedulerJobRunner._get_num_times_stuck_in_queued(ti)",
                 "airflow.executors.base_executor:BaseExecutor.has_task(task_instance)",
+                "airflow.executors.base_executor:BaseExecutor.try_adopt_task_instances(tis)",
             ),
             reach="shared",
         ),

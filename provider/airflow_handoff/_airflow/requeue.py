@@ -1,7 +1,8 @@
 """Schedule a resumed request again if no worker could start it, as while the only API server restarts.
 
-Airflow would fail the task and discard its votes. It has no hook before that, so this wraps the method in
-which the scheduler reads the reports of an executor. The task is still ``queued``, so no code has run.
+Airflow would fail the task and discard its votes. It has no hook before that, so this wraps the methods in
+which the scheduler reads the reports of an executor, adopts the tasks of a stopped scheduler, and gives up a
+stuck task. The task is still ``queued``, so no code has run.
 """
 
 from __future__ import annotations
@@ -9,10 +10,13 @@ from __future__ import annotations
 import functools
 import inspect
 import logging
+from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
 from airflow.sdk.timezone import utcnow
+
+from airflow_handoff.compat.executors import get_executors, keeps_failed_pods
 
 log = logging.getLogger(__name__)
 
@@ -33,7 +37,7 @@ class _Pause(NamedTuple):
 class Requeuer:
     """Takes failed starts from the executors of one scheduler.
 
-    It needs no lasting state. If the scheduler stops, another one treats the queued task as an orphan.
+    It needs no lasting state. If the scheduler stops, another one adopts the queued task.
     """
 
     def __init__(self) -> None:
@@ -48,9 +52,34 @@ class Requeuer:
         if self._pauses:
             self._end_pauses()
 
+    def adopt(self, try_adopt: Callable[[Sequence[Any]], Sequence[Any]], tis: Sequence[Any]) -> list[Any]:
+        """Adopt the requests that an executor cannot, and return the task instances that Airflow resets."""
+        refused = list(try_adopt(tis))
+        try:
+            from airflow_handoff._store import resumed_tasks
+
+            queued = resumed_tasks.read_queued_among([ti.id for ti in refused])
+            adopted = {ti.id for ti, kwargs in queued if self._pause_request(ti, kwargs, is_orphan=True)}
+        except Exception:
+            log.exception("Could not check for requests that a stopped scheduler had queued.")
+            return refused
+        return [ti for ti in refused if ti.id not in adopted]
+
+    def excuses_stuck(self, ti_id: Any) -> bool:
+        """Return whether a task that stays queued is a request that may be queued once more."""
+        try:
+            from airflow_handoff._store import resumed_tasks
+
+            queued = resumed_tasks.read_queued_among([ti_id])
+            return any(self._may_start_again(ti, kwargs, utcnow()) for ti, kwargs in queued)
+        except Exception:
+            log.exception("Could not check whether a task that stays queued is a request.")
+            return False
+
     def _take_failed_starts(self, executor: Any, job_id: int) -> None:
         from airflow_handoff._store import resumed_tasks
 
+        paused = []
         for ti, kwargs in resumed_tasks.read_queued(job_id):
             # Since Airflow 3.4, an executor can use the ID as its key.
             key = executor.get_task_key(ti) if hasattr(executor, "get_task_key") else ti.key
@@ -58,25 +87,32 @@ class Requeuer:
             # If the executor has the task, the report is about the process before it.
             if state == "failed" and not executor.has_task(ti) and self._pause_request(ti, kwargs):
                 del executor.event_buffer[key]
+                paused.append(ti)
+        if keeps_failed_pods(executor):
+            for ti in paused:
+                executor.revoke_task(ti=ti)
 
-    def _pause_request(self, ti: Any, kwargs: Any) -> bool:
+    def _pause_request(self, ti: Any, kwargs: Any, *, is_orphan: bool = False) -> bool:
         """Begin the pause of a task instance. Return ``False`` to leave it to Airflow."""
+        ends_at = max(utcnow(), ti.queued_dttm + INTERVAL)
+        if not self._may_start_again(ti, kwargs, ends_at, is_orphan=is_orphan):
+            return False
+        log.warning("The request of %s could not resume. Handoff schedules the same attempt again.", ti)
+        self._pauses.append(_Pause(ti.id, ti.queued_dttm, ends_at))
+        return True
+
+    def _may_start_again(self, ti: Any, kwargs: Any, starts_at: datetime, *, is_orphan: bool = False) -> bool:
         from airflow_handoff.hitl.late_starts import may_start_late
 
-        now = utcnow()
-        ends_at = max(now, ti.queued_dttm + INTERVAL)
-        if not may_start_late(ti.next_method, kwargs, ends_at, INTERVAL):
+        if not may_start_late(ti.next_method, kwargs, starts_at, INTERVAL, is_orphan=is_orphan):
             return False
+        now = utcnow()
         self._first_failures = {
             key: failed_at
             for key, failed_at in self._first_failures.items()
             if now - failed_at < 2 * MAX_DURATION
         }
-        if now - self._first_failures.setdefault((ti.id, ti.last_heartbeat_at), now) >= MAX_DURATION:
-            return False
-        log.warning("The request of %s could not resume. Handoff schedules the same attempt again.", ti)
-        self._pauses.append(_Pause(ti.id, ti.queued_dttm, ends_at))
-        return True
+        return now - self._first_failures.setdefault((ti.id, ti.last_heartbeat_at), now) < MAX_DURATION
 
     def _end_pauses(self) -> None:
         from airflow_handoff._store import resumed_tasks
@@ -88,22 +124,23 @@ class Requeuer:
 
 
 def wrap_scheduler() -> None:
-    """Wrap the scheduler's method, unless it has changed. An error is only logged."""
+    """Wrap the scheduler's methods, unless they have changed. An error is only logged."""
     try:
         from airflow.jobs.scheduler_job_runner import SchedulerJobRunner
 
-        _wrap_method(SchedulerJobRunner)
+        if not hasattr(SchedulerJobRunner._process_executor_events, "handoff_requeuer"):
+            requeuer = Requeuer()
+            _wrap_events(SchedulerJobRunner, requeuer)
+            _wrap_adoption(SchedulerJobRunner, requeuer)
+            _wrap_stuck_count(SchedulerJobRunner, requeuer)
     except Exception:  # The scheduler must start for the other Dags.
         log.exception("Could not extend the scheduler, so a request that cannot resume fails.")
 
 
-def _wrap_method(runner_class: Any) -> None:
+def _wrap_events(runner_class: Any, requeuer: Requeuer) -> None:
     original = runner_class._process_executor_events
-    if hasattr(original, "handoff_requeuer"):
-        return
     if list(inspect.signature(original).parameters) != ["self", "executor", "session"]:
         raise TypeError("SchedulerJobRunner._process_executor_events has other parameters.")
-    requeuer = Requeuer()
 
     @functools.wraps(original)
     def process_executor_events(self: Any, executor: Any, session: Any) -> Any:
@@ -115,3 +152,28 @@ def _wrap_method(runner_class: Any) -> None:
 
     vars(process_executor_events)["handoff_requeuer"] = requeuer
     runner_class._process_executor_events = process_executor_events
+
+
+def _wrap_adoption(runner_class: Any, requeuer: Requeuer) -> None:
+    original = runner_class.adopt_or_reset_orphaned_tasks
+
+    @functools.wraps(original)
+    def adopt_or_reset_orphaned_tasks(self: Any, *args: Any, **kwargs: Any) -> Any:
+        for executor in get_executors(self):
+            try_adopt = executor.try_adopt_task_instances
+            if getattr(try_adopt, "func", None) != requeuer.adopt:
+                executor.try_adopt_task_instances = functools.partial(requeuer.adopt, try_adopt)
+        return original(self, *args, **kwargs)
+
+    runner_class.adopt_or_reset_orphaned_tasks = adopt_or_reset_orphaned_tasks
+
+
+def _wrap_stuck_count(runner_class: Any, requeuer: Requeuer) -> None:
+    """An Edge worker cannot fetch a task without an API server, so it reports no failure."""
+    original = runner_class._get_num_times_stuck_in_queued
+
+    @functools.wraps(original)
+    def get_num_times_stuck_in_queued(self: Any, ti: Any, *args: Any, **kwargs: Any) -> Any:
+        return 0 if requeuer.excuses_stuck(ti.id) else original(self, ti, *args, **kwargs)
+
+    runner_class._get_num_times_stuck_in_queued = get_num_times_stuck_in_queued

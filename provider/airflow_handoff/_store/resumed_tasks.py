@@ -15,8 +15,17 @@ from airflow_handoff._store.records import build_raw_kwargs_column
 
 def read_queued(job_id: int) -> list[tuple[Any, Any]]:
     """Return each detached task instance with its serialized resume kwargs."""
+    return _read_queued(TI.queued_by_job_id == job_id)
+
+
+def read_queued_among(ti_ids: list[Any]) -> list[tuple[Any, Any]]:
+    """Return the same for these task instances, whichever scheduler has queued them."""
+    return _read_queued(TI.id.in_(ti_ids))
+
+
+def _read_queued(condition: Any) -> list[tuple[Any, Any]]:
     query = select(TI, build_raw_kwargs_column()).options(defer(TI.next_kwargs), lazyload("*"))
-    query = query.where(TI.state == "queued", TI.queued_by_job_id == job_id, TI.next_method.is_not(None))
+    query = query.where(TI.state == "queued", condition, TI.next_method.is_not(None))
     with create_session(scoped=False) as session:
         return [(ti, kwargs) for ti, kwargs in session.execute(query)]
 

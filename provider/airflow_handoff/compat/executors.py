@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from typing import Any
 
 _CONTAINER_PER_TASK = ("KubernetesExecutor", "AwsEcsExecutor", "AwsBatchExecutor")
 
@@ -15,6 +16,17 @@ def uses_edge() -> bool:
 def starts_containers() -> bool:
     """Return whether a configured executor starts a container for each task process."""
     return any(name in _read_executor_setting() for name in _CONTAINER_PER_TASK)
+
+
+def keeps_failed_pods(executor: object) -> bool:
+    """Return whether an executor keeps a failed pod, and reports it again when its watch restarts."""
+    return any(base.__name__ == "KubernetesExecutor" for base in type(executor).__mro__)
+
+
+def get_executors(runner: Any) -> list[Any]:
+    """Return the executors of a ``SchedulerJobRunner``. Before Airflow 3.2, its job has them."""
+    owner = runner if hasattr(runner, "executors") else getattr(runner, "job", None)
+    return list(getattr(owner, "executors", ()))
 
 
 def is_scheduler_with_local_executor() -> bool:

@@ -17,12 +17,15 @@ from airflow_handoff.hitl.validation import Accepted
 from airflow_handoff.hitl.verdict import Approved, Rejected, evaluate_event
 
 
-def may_start_late(next_method: str, next_kwargs: Any, starts_at: datetime, margin: timedelta) -> bool:
+def may_start_late(
+    next_method: str, next_kwargs: Any, starts_at: datetime, margin: timedelta, *, is_orphan: bool = False
+) -> bool:
     """Return whether a task has a request, and a start at *starts_at* would not apply its timeout.
 
     While no task can start, usually nobody can answer either.
 
     :param margin: How much later the task may start. It counts only if the timeout would continue the run.
+    :param is_orphan: Whether only its scheduler has stopped. A timeout that does not continue may then apply.
     """
     kwargs = strip_envelopes(next_kwargs)
     event = kwargs.get("event") if isinstance(kwargs, Mapping) else None
@@ -38,7 +41,9 @@ def may_start_late(next_method: str, next_kwargs: Any, starts_at: datetime, marg
         return False
     if state.deadline is None or _is_decided(state, events.parse_event(event, state), starts_at):
         return True
-    return starts_at + (margin if find_timeout_action(state).continues else timedelta()) < state.deadline
+    if find_timeout_action(state).continues:
+        return starts_at + margin < state.deadline
+    return is_orphan or starts_at < state.deadline
 
 
 def _is_decided(state: RequestState, event: events.ResumeEvent, now: datetime) -> bool:

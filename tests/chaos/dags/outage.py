@@ -1,4 +1,4 @@
-"""An Airflow Dag without retries, whose requests resume while no API server is running."""
+"""Airflow Dags without retries, whose requests resume while no API server is running."""
 
 import os
 import sys
@@ -17,7 +17,8 @@ DURING_OUTAGE = timedelta(seconds=90)
 def record_call():
     """Append the task to the run's file."""
     ti = get_current_context()["ti"]
-    with Path(os.environ["AIRFLOW_HOME"], f"{ti.run_id}.calls").open("a") as file:
+    # A pod has its own home, but shares the logs.
+    with Path(os.environ["AIRFLOW__LOGGING__BASE_LOG_FOLDER"], f"{ti.run_id}.calls").open("a") as file:
         print(ti.task_id, ti.map_index, file=file)
 
 
@@ -52,3 +53,6 @@ with DAG("outage", default_args={"retries": 0}):
     for name, result in results.items():
         task(task_id=f"pay_{name}")(pay)(result)
     ApprovalOperator(task_id="standard", subject="Pay?")
+
+with DAG("batch", default_args={"retries": 0}):
+    task.approval(task_id="batch", pool="small")(review).expand(item=list(range(50)))
