@@ -12,8 +12,6 @@ from tests.upgrade_fixtures.v0_7_0.record import wait_for_question
 from tests.upgrade_fixtures.v0_8_0.record import answer_question
 from tests.upgrade_fixtures.v0_12_0.record import build_stack
 
-pytestmark = pytest.mark.journey
-
 
 @pytest.fixture(scope="module")
 def upgraded(tmp_path_factory):

@@ -18,16 +18,17 @@ from tests.upgrade_fixtures.v0_7_0.record import decide_invoice, is_reminder_sho
 from tests.upgrade_fixtures.v0_8_0.record import PASSWORD, answer_question
 from tests.upgrade_fixtures.v0_9_0.record import CORRECTED
 from tests.upgrade_fixtures.v0_11_0.record import reserve_next_request
-from tests.upgrade_fixtures.v0_12_0.record import build_stack
+from tests.upgrade_fixtures.v0_12_0 import record as v0_12_0
+from tests.upgrade_fixtures.v0_13_0 import record as v0_13_0
 
 pytestmark = pytest.mark.journey
 
 #: What Ada decides about the invoices of each conversation.
 DECISIONS = {"A": "Approve", "B": "Reject", "C": "Approve"}
-EARLIER_RELEASES = ("0.11.0", "0.10.0", "0.9.0", "0.8.0", "0.7.0", "0.6.0", "0.5.0")
+EARLIER_RELEASES = ("0.12.0", "0.11.0", "0.10.0", "0.9.0", "0.8.0", "0.7.0", "0.6.0", "0.5.0")
 
 
-@pytest.fixture(scope="module", params=["0.12.0", *mark_full(*EARLIER_RELEASES)])
+@pytest.fixture(scope="module", params=["0.13.0", *mark_full(*EARLIER_RELEASES)])
 def release(request):
     """The version that recorded the requests. CI has the latest one."""
     return request.param
@@ -47,6 +48,7 @@ def upgraded(release, mail_server, tmp_path_factory):
     folder_name = "v0_7_0" if release in ("0.5.0", "0.6.0") else "v" + release.replace(".", "_")
     bundles = FIXTURES / folder_name / "bundles"
     env = build_smtp_environment(mail_server[0])
+    build_stack = v0_13_0.build_stack if release == "0.13.0" else v0_12_0.build_stack
     with database(release, folder) as url, build_stack(folder, url, bundles, **env) as stack:
         stack.wait_dag("results")
         unpause(stack, "results")

@@ -1,4 +1,4 @@
-"""The API server is upgraded first, so the workers of release 0.12.0 continue their requests with it."""
+"""The API server is upgraded first, so the workers of release 0.13.0 continue their requests with it."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from dev.stack import ROOT
 from tests.system.restored import FIXTURES, database, unpause
 from tests.upgrade_fixtures.v0_7_0.record import decide_invoice
 from tests.upgrade_fixtures.v0_8_0.record import answer_question
-from tests.upgrade_fixtures.v0_12_0.record import build_stack
+from tests.upgrade_fixtures.v0_13_0.record import build_stack
 
 DECISIONS = {"A": "Approve", "B": "Reject", "C": "Approve"}
 WORKER_DAG = """
@@ -30,8 +30,8 @@ with DAG("worker", schedule=None):
 
 
 def restart_with_release(stack, folder):
-    """Give all components but the API server the provider of 0.12.0, from the Git history."""
-    command = ["git", "archive", "--format=zip", "15030f50", "provider", "sdks"]
+    """Give all components but the API server the provider of 0.13.0, from the Git history."""
+    command = ["git", "archive", "--format=zip", "14af9057", "provider", "sdks"]
     zipfile.ZipFile(io.BytesIO(subprocess.check_output(command, cwd=ROOT))).extractall(folder)
     stack.env["PYTHONPATH"] = str(folder / "provider")
     for name in set(stack.component_names) - {"api-server"}:
@@ -41,9 +41,9 @@ def restart_with_release(stack, folder):
 
 @pytest.fixture(scope="module")
 def mixed(tmp_path_factory):
-    """Airflow on the recorded database. The scheduler's LocalExecutor runs the tasks with 0.12.0."""
+    """Airflow on the recorded database. The scheduler's LocalExecutor runs the tasks with 0.13.0."""
     folder = tmp_path_factory.mktemp("mixed")
-    with database("0.12.0", folder) as url, build_stack(folder, url, FIXTURES / "v0_12_0/bundles") as stack:
+    with database("0.13.0", folder) as url, build_stack(folder, url, FIXTURES / "v0_13_0/bundles") as stack:
         restart_with_release(stack, folder)
         (folder / "dags" / "worker.py").write_text(WORKER_DAG)
         stack.trigger("worker", run_id="open")
