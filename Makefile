@@ -207,40 +207,18 @@ evidence: $(DEV_ENV) ## Record the conformance results of the SDKs and update th
 	@HANDOFF_WRITE_EVIDENCE=1 $(BIN)/python $(PYTEST) tests/unit/conformance/test_sdks.py -k sdk_conforms
 	@$(BIN)/handoff capabilities matrix
 
-BENCHMARKS := bench-approval bench-hitl bench-language bench-stub-task bench-sdks bench-capabilities bench-taskflow \
-	bench-native-dags bench-inbox bench-table-page bench-table-release bench-check bench-export bench-scale bench-middleware \
-	bench-scheduler
-$(BENCHMARKS): bench-%: $(VERSION_ENVS)
-	@$(BIN)/python benchmarks/$(subst -,_,$*).py
+bench-%: $(VERSION_ENVS)
+	@$(BENCH_BIN)/python -m benchmarks.$(subst -,_,$*) $(ARGS)
+
+BENCH_BIN = $(BIN)
+bench-start-check bench-batch-shapes: BENCH_BIN = $(FAB_BIN)
+bench-start-check bench-batch-shapes: $(FAB_ENV)
+bench-files bench-uploads: .venv-$(NEWEST)-s3/ready
 
 bench-answers: $(VERSION_ENVS) ## Benchmark answers; see benchmarks/README.md for all bench-* targets
 	@failed=0; for part in resume settle "settle --executor CeleryExecutor --versions $(NEWEST)" \
 		standalone policy batch votes crowd woken; do $(BIN)/python benchmarks/answers.py $$part || failed=1; done; exit $$failed
 
-bench-request-page: $(VERSION_ENVS) # CHECKOUT is another release, in which `make venv` has run.
-	$(if $(CHECKOUT),,$(error Name the checkout to compare with: make bench-request-page CHECKOUT=PATH))
-	@$(BIN)/python -m benchmarks.request_page "$(CHECKOUT)"
-
-bench-open-pages: $(DEV_ENV)
-	$(if $(CHECKOUT),,$(error Name the checkout to compare with: make bench-open-pages CHECKOUT=PATH))
-	@$(BIN)/python -m benchmarks.open_pages "$(CHECKOUT)"
-
-bench-shared-queue: $(DEV_ENV)
-	@$(BIN)/python -m benchmarks.shared_queue $(ARGS)
-
-bench-start-check: $(FAB_ENV)
-	@$(FAB_BIN)/python -m benchmarks.start_check $(ARGS)
-
-bench-files: $(DEV_ENV) .venv-$(NEWEST)-s3/ready
-	@$(BIN)/python -m benchmarks.files
-
-bench-uploads: $(DEV_ENV) .venv-$(NEWEST)-s3/ready
-	@$(BIN)/python -m benchmarks.uploads
-
-bench-batch-shapes: $(FAB_ENV)
-	@$(FAB_BIN)/python -m benchmarks.batch_shapes
-
-.PHONY: features evidence $(BENCHMARKS) bench-answers bench-open-pages bench-request-page bench-start-check \
-	bench-batch-shapes bench-files bench-uploads bench-shared-queue
+.PHONY: features evidence bench-answers
 
 include scripts/release.mk

@@ -1,4 +1,4 @@
-"""Test the hooks' imports. benchmarks/capabilities.py measures their startup time."""
+"""Test the hooks' imports."""
 
 from __future__ import annotations
 

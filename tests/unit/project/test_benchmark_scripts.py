@@ -1,4 +1,4 @@
-"""The benchmarks that Make runs as scripts find their imports."""
+"""Each benchmark that its guide names exists, and finds its imports."""
 
 import re
 import subprocess
@@ -8,22 +8,14 @@ from dev.stack import NEWEST, ROOT
 
 pytestmark = pytest.mark.full
 
-#: The benchmarks run only in this environment.
-PYTHON = ROOT / f".venv-{NEWEST}" / "bin" / "python"
-#: A script has its own folder on the path, instead of the current one.
-IMPORT_SCRIPT = "import runpy, sys; sys.path[0] = 'benchmarks'; runpy.run_path(sys.argv[1])"
+NAMES = set(re.findall(r"make bench-([a-z-]+)", (ROOT / "benchmarks" / "README.md").read_text()))
 
 
-def list_scripts():
-    """Return the scripts in the Makefile's list of benchmarks."""
-    makefile = (ROOT / "Makefile").read_text().replace("\\\n", " ")
-    (targets,) = re.findall(r"^BENCHMARKS := (.+)", makefile, re.MULTILINE)
-    return [target.removeprefix("bench-").replace("-", "_") for target in targets.split()]
-
-
-@pytest.mark.parametrize("name", [*list_scripts(), "answers"])
-def test_script_can_be_imported(name):
-    """The script itself must add the project to the path."""
-    command = [PYTHON, "-c", IMPORT_SCRIPT, f"benchmarks/{name}.py"]
+@pytest.mark.parametrize("name", sorted(NAMES))
+def test_benchmark_can_be_imported(name):
+    """Make runs it as a module."""
+    environment = f"{NEWEST}-fab" if name in ("start-check", "batch-shapes") else NEWEST
+    python = ROOT / f".venv-{environment}" / "bin" / "python"
+    command = [python, "-c", f"import benchmarks.{name.replace('-', '_')}"]
     result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert result.returncode == 0, result.stderr
