@@ -9,7 +9,7 @@ import functools
 import importlib
 import logging
 import re
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import unquote_to_bytes
 
 from airflow_handoff._airflow.routes import START_CHECK_PROBE
@@ -17,7 +17,7 @@ from airflow_handoff._schema.keys import CALLS, OPTIONS_HEADER, XCom
 from airflow_handoff.server.scope import AIRFLOW_CLIENT_KEY, HIDDEN_QUERY_KEY, VALIDATED_KEY, is_link_route
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Awaitable, Callable
 
     from starlette.types import ASGIApp, Receive, Scope, Send
 
@@ -28,39 +28,31 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
+_INSTANCE = r"/api/v2/dags/([^/]+)/dagRuns/([^/]+)/taskInstances/([^/]+)"
 # Must match exactly like Starlette's router, whose "$" also allows a trailing newline.
-_ANSWER_PATH = re.compile(r"/api/v2/dags/([^/]+)/dagRuns/([^/]+)/taskInstances/([^/]+)/([^/]+)/hitlDetails$")
-_DAG_LIST_PATH = re.compile(r"/ui/dags$")
-_UPSERT_PATH = re.compile(r"/execution/hitlDetails/[^/]*\Z")
-_NEW_RUN_PATH = re.compile(r"/api/v2/(dags/[^/]+/dagRuns|backfills|assets/[^/]+/materialize)$")
-_TASK_START_PATH = re.compile(r"/execution/task-instances/[^/]+/run$")
-_TASK_STATE_PATH = re.compile(r"/execution/task-instances/[^/]+/state$")
-_TASK_CHANGE_PATH = re.compile(r"/api/v2/(dags/[^/]+/|backfills)")
-_RECORD_PATH = re.compile(
-    r"/api/v2/dags/([^/]+)/dagRuns/([^/]+)/taskInstances/([^/]+)/(xcomEntries|state-store)(?:/(.*))?$",
-    re.DOTALL,
-)
-_INTERCEPTED_XCOMS = (XCom.RUN_NOTE, XCom.ONCE, XCom.DRAFT, XCom.BATCH, XCom.OUTCOME, XCom.OUTCOME_SUMMARY)
+_ANSWER_PATH = re.compile(rf"{_INSTANCE}/([^/]+)/hitlDetails$")
+_RECORD_PATH = re.compile(rf"{_INSTANCE}/(xcomEntries|state-store)(?:/(.*))?$", re.DOTALL)
+_XCOM = "/execution/xcoms/(?:.*/)?"
+_KEPT_XCOMS = (XCom.RUN_NOTE, XCom.ONCE, XCom.DRAFT, XCom.BATCH, XCom.OUTCOME, XCom.OUTCOME_SUMMARY)
+_READS = ("GET", "HEAD", "OPTIONS")
+
+
+class _Route(NamedTuple):
+    """The requests that one method of the middleware serves.
+
+    :param method: An HTTP method, ``"change"`` for all that do not read, or ``"any"``.
+    :param module: A module that must load, and *setting* one that must be on, or the route is passed over.
+    """
+
+    method: str
+    path: str
+    serve: Callable[[HandoffMiddleware, Scope, Receive, Send], Awaitable[None]]
+    module: str = ""
+    setting: str = ""
 
 
 class HandoffMiddleware:
-    """Intercepts the following requests and passes all others through unchanged.
-
-    * ``PATCH /api/v2/.../hitlDetails`` for a Handoff task goes to the answer service.
-    * ``GET /api/v2/.../hitlDetails`` from a browser is extended; see :mod:`.airflow_ui`.
-    * Reads of those details, also in the list of Dags, and of the task state store are masked; see
-      :mod:`.secret_values`.
-    * Requests that mark, clear or delete task instances are guarded; see :mod:`.marks`.
-    * So are changes to XComs and to the task state store; see :mod:`.records`.
-    * ``PATCH /execution/task-instances/{ti_id}/run`` checks approvals; see :mod:`.start_check`.
-      For a stub, the reply also gets its options; see :mod:`.stub_options`.
-    * ``PATCH /execution/task-instances/{ti_id}/state`` logs a failure on Airflow 3.1; see :mod:`.failures`.
-    * ``GET /execution/handoff-start-check`` tells the doctor that this check is active.
-    * ``POST /execution/hitlDetails/{ti_id}`` updates the stored question.
-    * ``GET /execution/xcoms/...`` serves virtual XComs; see :mod:`.worker_calls`.
-    * A ``POST`` that creates Dag runs records the requester's account.
-    * ``POST /execution/xcoms/...`` stores data that must outlive the attempt.
-    * Requests to Handoff's endpoints get an Airflow API client.
+    """Serves each request by the first of ``_ROUTES`` that matches, and passes all others through.
 
     If a module cannot be loaded, only Dags with approvals are affected; see :mod:`.fallback`.
     """
@@ -75,59 +67,54 @@ class HandoffMiddleware:
             _warn_if_untested()
             _start_gauges()
             _watch_new_accounts()
-        path = _get_relative_path(scope) if scope["type"] == "http" else ""
-        if path.startswith("/execution/"):
-            await self._route_execution_api(path, scope, receive, send)
-        elif path.startswith("/handoff/"):
-            if is_link_route(path):
-                # Modify the server's own scope, so that the token does not appear in access logs.
-                scope[HIDDEN_QUERY_KEY] = scope.get("query_string", b"")
-                scope["query_string"] = b""
-            await self._serve_handoff_api(scope, receive, send)
-        elif "/api/v2/" in path:
-            await self._route_public_api(path, scope, receive, send)
-        elif _DAG_LIST_PATH.match(path) and b"has_pending_actions" in unquote_to_bytes(scope["query_string"]):
-            await self._serve_masked(self.app, None, scope, receive, send)
-        elif (
-            scope.get("method") == "GET"
-            and path in ("", "/")
-            and (login := _try_import("middleware.login_return"))
-        ):
-            await login.redirect_after_login(self.app, scope, receive, send)
-        else:
+        route = self._find_route(scope) if scope["type"] == "http" else None
+        if route is None:
             await self.app(scope, receive, send)
+        else:
+            await route.serve(self, scope, receive, send)
+
+    def _find_route(self, scope: Scope) -> _Route | None:
+        path = _get_relative_path(scope)
+        methods = (scope["method"], "any", "read" if scope["method"] in _READS else "change")
+        for pattern, route in _ROUTES:
+            if route.method not in methods or not pattern.match(path):
+                continue
+            if route.setting and not self._is_setting_enabled(route.setting):
+                continue
+            if not route.module or _try_import(route.module):
+                return route
+        return None
 
     async def _serve_handoff_api(self, scope: Scope, receive: Receive, send: Send) -> None:
         from airflow_handoff.server.middleware.fallback import respond_unavailable
 
+        if is_link_route(_get_relative_path(scope)):
+            # Modify the server's own scope, so that the token does not appear in access logs.
+            scope[HIDDEN_QUERY_KEY] = scope.get("query_string", b"")
+            scope["query_string"] = b""
         if _try_import("api.rest"):
             await self.app(self._add_client_to_scope(scope), receive, send)
         else:
             await respond_unavailable(scope, receive, send)
 
-    async def _route_public_api(self, path: str, scope: Scope, receive: Receive, send: Send) -> None:
-        method = scope["method"]
-        is_change = method not in ("GET", "HEAD", "OPTIONS")
-        if is_change and (record_match := _RECORD_PATH.match(path)):
-            await self._serve_record_change(record_match, scope, receive, send)
-        elif method == "PATCH" and _ANSWER_PATH.match(path):
-            await self._route_answer(scope, receive, send)
-        elif method == "GET" and "/hitlDetails" in path:
-            await self._serve_masked(self._serve_hitl_details, None, scope, receive, send)
-        elif (
-            method == "GET" and (store_match := _RECORD_PATH.match(path)) and store_match[4] == "state-store"
-        ):
-            await self._serve_masked(self.app, store_match[1], scope, receive, send)
-        elif (
-            method == "POST"
-            and _NEW_RUN_PATH.match(path)
-            and (requester := _try_import("middleware.requester"))
-        ):
-            await requester.record_requester(self._serve_with_guards, scope, receive, send)
-        elif is_change and _TASK_CHANGE_PATH.match(path):
-            await self._serve_with_guards(scope, receive, send)
+    async def _redirect_after_login(self, scope: Scope, receive: Receive, send: Send) -> None:
+        await _try_import("middleware.login_return").redirect_after_login(self.app, scope, receive, send)
+
+    async def _record_requester(self, scope: Scope, receive: Receive, send: Send) -> None:
+        requester = _try_import("middleware.requester")
+        await requester.record_requester(self._serve_with_guards, scope, receive, send)
+
+    async def _mask_dag_list(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if b"has_pending_actions" in unquote_to_bytes(scope["query_string"]):
+            await self._serve_masked(self.app, None, scope, receive, send)
         else:
             await self.app(scope, receive, send)
+
+    async def _mask_hitl_details(self, scope: Scope, receive: Receive, send: Send) -> None:
+        await self._serve_masked(self._serve_hitl_details, None, scope, receive, send)
+
+    async def _mask_state_store(self, scope: Scope, receive: Receive, send: Send) -> None:
+        await self._serve_masked(self.app, _parse_record_path(scope)[0], scope, receive, send)
 
     async def _serve_hitl_details(self, scope: Scope, receive: Receive, send: Send) -> None:
         if _is_browser(scope) and (ui := _try_import("middleware.airflow_ui")):
@@ -162,15 +149,13 @@ class HandoffMiddleware:
         else:
             await self._serve_fallback(scope, receive, send)
 
-    async def _serve_record_change(
-        self, match: re.Match[str], scope: Scope, receive: Receive, send: Send
-    ) -> None:
+    async def _serve_record_change(self, scope: Scope, receive: Receive, send: Send) -> None:
         from airflow_handoff.server.middleware.fallback import report_unknown_approvals
 
         if not self._is_setting_enabled("guards"):
             await self.app(scope, receive, send)
         elif records := _try_import("middleware.records"):
-            path = records.RecordPath(*match.groups())
+            path = records.RecordPath(*_parse_record_path(scope))
             async with report_unknown_approvals(scope, receive, send):
                 await records.guard_record_changes(self.app, path, scope, receive, send)
         else:
@@ -184,42 +169,35 @@ class HandoffMiddleware:
         else:
             await self.app(scope, receive, send)
 
-    async def _route_execution_api(self, path: str, scope: Scope, receive: Receive, send: Send) -> None:
+    async def _refresh_request(self, scope: Scope, receive: Receive, send: Send) -> None:
+        refresh = _try_import("middleware.refresh")
+        await self._transform_response(refresh.refresh_request, {201}, scope, receive, send)
+
+    async def _check_start(self, scope: Scope, receive: Receive, send: Send) -> None:
+        await self._transform_response(_choose_start_transform(scope), {200}, scope, receive, send)
+
+    async def _log_failure(self, scope: Scope, receive: Receive, send: Send) -> None:
         from airflow_handoff.compat.versions import HAS_STATE_ENTRIES
 
-        method = scope["method"]
-        xcom = path.rpartition("/")[2] if path.startswith("/execution/xcoms/") else ""
-        is_push = xcom in _INTERCEPTED_XCOMS or xcom.startswith(XCom.FILE)
-        is_call = (method == "GET" and xcom.startswith(CALLS)) or (method == "POST" and is_push)
-        if method == "POST" and _UPSERT_PATH.match(path) and (refresh := _try_import("middleware.refresh")):
-            await self._transform_response(refresh.refresh_request, {201}, scope, receive, send)
-        elif method == "PATCH" and _TASK_START_PATH.match(path) and self._is_setting_enabled("start_check"):
-            await self._transform_response(_choose_start_transform(scope), {200}, scope, receive, send)
-        elif (
-            not HAS_STATE_ENTRIES
-            and method == "PATCH"
-            and _TASK_STATE_PATH.match(path)
-            and (failures := _try_import("middleware.failures"))
-        ):
+        if not HAS_STATE_ENTRIES and (failures := _try_import("middleware.failures")):
             await self._transform_response(failures.log_failure, {204}, scope, receive, send)
-        elif (
-            method == "GET"
-            and path == f"/execution/{START_CHECK_PROBE}"
-            and self._is_setting_enabled("start_check")
-        ):
-            await send({"type": "http.response.start", "status": 204, "headers": []})
-            await send({"type": "http.response.body"})
-        elif is_call and (calls := _try_import("middleware.worker_calls")):
-            if method == "GET":
-                await self._transform_response(calls.serve_read, {200, 404}, scope, receive, send)
-            elif xcom in (XCom.DRAFT, XCom.BATCH):
-                await calls.serve_private_push(self.app, scope, receive, send)
-            else:
-                await self._transform_response(calls.serve_push, {201}, scope, receive, send)
-        elif is_call:
-            await self._serve_fallback(scope, receive, send)
         else:
             await self.app(scope, receive, send)
+
+    async def _confirm_start_check(self, scope: Scope, receive: Receive, send: Send) -> None:
+        await send({"type": "http.response.start", "status": 204, "headers": []})
+        await send({"type": "http.response.body"})
+
+    async def _serve_worker_call(self, scope: Scope, receive: Receive, send: Send) -> None:
+        calls = _try_import("middleware.worker_calls")
+        if calls is None:
+            await self._serve_fallback(scope, receive, send)
+        elif scope["method"] == "GET":
+            await self._transform_response(calls.serve_read, {200, 404}, scope, receive, send)
+        elif scope["path"].rpartition("/")[2] in (XCom.DRAFT, XCom.BATCH):
+            await calls.serve_private_push(self.app, scope, receive, send)
+        else:
+            await self._transform_response(calls.serve_push, {201}, scope, receive, send)
 
     async def _transform_response(
         self, transform: ResponseTransform, statuses: set[int], scope: Scope, receive: Receive, send: Send
@@ -268,6 +246,40 @@ class HandoffMiddleware:
 
             self._switches[name] = get_boolean(name)
         return self._switches[name]
+
+
+_M = HandoffMiddleware
+_ROUTES = [
+    (re.compile(route.path, re.DOTALL), route)
+    for route in (
+        # Workers read virtual XComs, and push data that must outlive the attempt.
+        _Route("GET", rf"{_XCOM}({'|'.join(CALLS)})[^/]*\Z", _M._serve_worker_call),
+        _Route("POST", rf"{_XCOM}({'|'.join(_KEPT_XCOMS)}|{XCom.FILE}[^/]*)\Z", _M._serve_worker_call),
+        _Route("POST", r"/execution/hitlDetails/[^/]*\Z", _M._refresh_request, "middleware.refresh"),
+        _Route("PATCH", "/execution/task-instances/[^/]+/run$", _M._check_start, setting="start_check"),
+        _Route("PATCH", "/execution/task-instances/[^/]+/state$", _M._log_failure),
+        _Route("GET", rf"/execution/{START_CHECK_PROBE}\Z", _M._confirm_start_check, setting="start_check"),
+        _Route("any", "/handoff/", _M._serve_handoff_api),
+        _Route("change", _RECORD_PATH.pattern, _M._serve_record_change),
+        _Route("PATCH", _ANSWER_PATH.pattern, _M._route_answer),
+        _Route("GET", ".*/api/v2(/.*)?/hitlDetails", _M._mask_hitl_details),
+        _Route("GET", rf"{_INSTANCE}/state-store(/.*)?$", _M._mask_state_store),
+        _Route("GET", "/ui/dags$", _M._mask_dag_list),
+        _Route(
+            "POST",
+            "/api/v2/(dags/[^/]+/dagRuns|backfills|assets/[^/]+/materialize)$",
+            _M._record_requester,
+            "middleware.requester",
+        ),
+        _Route("change", "/api/v2/(dags/[^/]+/|backfills)", _M._serve_with_guards),
+        _Route("GET", r"/?\Z", _M._redirect_after_login, "middleware.login_return"),
+    )
+]
+
+
+def _parse_record_path(scope: Scope) -> tuple[Any, ...]:
+    match = _RECORD_PATH.match(_get_relative_path(scope))
+    return match.groups() if match else ()
 
 
 def _choose_start_transform(scope: Scope) -> ResponseTransform:

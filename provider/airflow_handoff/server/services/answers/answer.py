@@ -204,10 +204,9 @@ class AnswerService:
 
     async def turn_away(self, request: StoredRequest, submission: Submission, error: ApiError) -> None:
         """Note an error that has kept a user from submitting an answer, so that no timeout overrules them."""
-        with contextlib.suppress(type(error)):
-            async with self.create_queue_place(submission) as place:
-                await place.refresh_position(request)
-                raise error
+        place = self.create_queue_place(submission)
+        await place.refresh_position(request)
+        await place.leave(error)
 
     async def submit_batch(
         self, submissions: Sequence[tuple[StoredRequest, Submission]]

@@ -66,6 +66,10 @@ class QueuePlace:
         return self
 
     async def __aexit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
+        await self.leave(error)
+
+    async def leave(self, error: BaseException | None) -> None:
+        """Keep, expire or release the ticket, depending on the *error* that has ended the answer."""
         will_retry = isinstance(error, ApiError) and error.status == 425
         # The client of a server that is shutting down gets no response, and may retry on another one.
         is_cancelled = not isinstance(error, Exception | None)
