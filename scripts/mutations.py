@@ -285,7 +285,7 @@ TESTS = {
     ),
     "marked-skip-not-recorded": ('if ti.state == "skipped":', "if False:", (*_STARTS, "skipping_a_pending")),
     "subclass-leaves-no-record": (
-        "and not self._execution.has_outcome",
+        "and keys.XCom.VOTES not in self._execution.records",
         "and False",
         (*_STARTS, "decides_by_itself"),
     ),

@@ -60,9 +60,7 @@ def test_closed_request_keeps_its_votes(airflow, suffix):
 
 def test_vote_that_the_task_refuses_is_marked_at_once(airflow, monkeypatch):
     run = Run(airflow, QUORUM)
-    monkeypatch.setattr(
-        "airflow_handoff._request.runner.RequestRunner.find_answer_errors", lambda *_: ["No."]
-    )
+    monkeypatch.setattr("airflow_handoff._request.content.Content.check_answer", lambda *_: ["No."])
     vote(run, "ada")
     assert [("not counted" in one, "invalid" in one) for one in events(page(run))] == [
         (True, False),

@@ -10,8 +10,9 @@ from airflow.sdk import BaseOperator, XComArg
 
 from airflow_handoff._arguments.execution import Execution
 from airflow_handoff._request import policy as policies
-from airflow_handoff.compat.structure import is_being_configured
+from airflow_handoff.compat.structure import ParamsDict, is_being_configured
 from airflow_handoff.hitl.policy_fields import COMMENT_MODES, FIELDS, ApprovalPolicy, CommentMode
+from airflow_handoff.hitl.question_parts import FormField
 
 #: The fields that the template field ``policy`` has as plain mappings instead of Handoff's classes.
 _CONVERTED_FIELDS = ("groups", "escalation")
@@ -179,6 +180,8 @@ def pass_attachments(task: BaseHITLOperator, attachments: object, default_args: 
 class BaseHITLOperator(BaseOperator):
     """The attributes in which ``HITLOperator`` keeps its policy, comment mode and attachments."""
 
+    form: dict[str, FormField]
+    params: ParamsDict
     _execution = Execution()
     _policy_arguments = PolicyArguments()
     #: The templated fields of the policy. Assigning an ``ApprovalPolicy`` sets each field that it has.

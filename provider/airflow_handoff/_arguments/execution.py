@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -24,8 +24,7 @@ class Execution:
     :param skips_tasks: Whether a decision skips tasks. It does not if a subclass bypasses
         ``execute_complete`` of the approval or branch class, as with the standard operators.
     :param is_resumed: Whether the task has waited before, possibly as the standard provider's operator.
-    :param has_outcome: Whether a request has been decided.
-    :param records: The XComs about that decision which are pushed with the keys of the result.
+    :param records: The XComs about the decision, if any, which are pushed with the keys of the result.
     """
 
     empty_arguments: frozenset[str] = frozenset()
@@ -36,5 +35,4 @@ class Execution:
     replayed_arguments: RequestArguments | None = None
     skips_tasks: bool = False
     is_resumed: bool = False
-    has_outcome: bool = False
-    records: Mapping[str, object] | None = None
+    records: Mapping[str, object] = field(default_factory=dict)

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any
 
 from airflow.sdk import Param, XComArg
 
+from airflow_handoff._arguments.attributes import BaseHITLOperator
 from airflow_handoff._arguments.effective import get_operator_class, read_arguments
 from airflow_handoff._request.parsing import arguments
 from airflow_handoff.compat.structure import ParamsDict
@@ -19,24 +20,9 @@ from airflow_handoff.hitl.policy_fields import ApprovalPolicy, Group
 from airflow_handoff.hitl.question_parts import COMMENT, FormField, convert_schema_keys
 
 if TYPE_CHECKING:
-    from airflow.sdk import DAG, Context
+    from airflow.sdk import Context
 
     from airflow_handoff.compat import structure
-
-
-class Operator(Protocol):
-    """What this module needs from a ``HITLOperator``."""
-
-    form: dict[str, FormField]
-    params: ParamsDict
-    comment: bool
-
-    @property
-    def serialized_params(self) -> Mapping[str, Any]:
-        """The form as Airflow stores it."""
-
-    def get_dag(self) -> DAG | None:
-        """Return the task's Dag."""
 
 
 #: The arguments that restrict a request if they are false.
@@ -44,7 +30,7 @@ _PERMISSIONS = ("allow_self_approval", "allow_delegation")
 
 
 def read_form_from_params(
-    task: Operator, context: Context, templated: Collection[str]
+    task: BaseHITLOperator, context: Context, templated: Collection[str]
 ) -> dict[str, FormField]:
     """Return the form with the changes that Dag code has made to ``params`` since the constructor ran."""
     conf = getattr(context.get("dag_run"), "conf", None) or {}
@@ -63,7 +49,7 @@ def read_form_from_params(
     return form
 
 
-def read_form_from_serialized_params(task: Operator) -> dict[str, FormField]:
+def read_form_from_serialized_params(task: Any) -> dict[str, FormField]:
     """Return the form that ``serialized_params`` describes, while ``params`` has the complete fields."""
     defaults = task.params
     declared_form = task.form

@@ -60,17 +60,17 @@ class Question:
     before: Any = UNSET
     attachments: types.Attachments | None = UNSET
 
-    def said(self) -> dict[str, Any]:
+    def get_given_fields(self) -> dict[str, Any]:
         """Return the fields that are set, by name."""
         values = {field.name: getattr(self, field.name) for field in fields(self)}
         return {name: value for name, value in values.items() if value is not UNSET}
 
-    def changing(self, asked: AskedQuestion) -> AskedQuestion:
+    def apply_to(self, asked: AskedQuestion) -> AskedQuestion:
         """Apply this result of ``revise`` to *asked*.
 
         :raises InvalidQuestion: If it sets a field that ``revise`` cannot change.
         """
-        overrides = self.said()
+        overrides = self.get_given_fields()
         overrides.pop("attachments", None)  # The runner stores them.
         if unsupported := overrides.keys() - {"subject", "body", "options", "form", "multiple"}:
             raise InvalidQuestion(

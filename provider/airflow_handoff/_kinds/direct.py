@@ -2,50 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any, ClassVar, Protocol
+from collections.abc import Mapping
+from typing import Any
 
+from airflow_handoff._arguments import forms
 from airflow_handoff._request.approvers.assignees import parse_users
+from airflow_handoff._request.effect import Effect
 from airflow_handoff._request.parsing import arguments
 from airflow_handoff.hitl.events import extract_answer
-from airflow_handoff.hitl.question import Answer, FormField, Question
-from airflow_handoff.hitl.state import RequestKind, RequestState
+from airflow_handoff.hitl.question import Question
+from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import Refused, validate_answer
 
-if TYPE_CHECKING:
-    from airflow.sdk import Context
 
-
-class Operator(Protocol):
-    """What :func:`complete_outside_task` needs from a ``HITLOperator``."""
-
-    kind: ClassVar[RequestKind]
-    task_id: str
-    subject: str
-    options: Sequence[str]
-    multiple: bool
-    approval_key: str | None
-    assigned_users: Any
-    form: dict[str, FormField]
-    hitl_summary_extra: dict[str, Any]
-
-    def process_trigger_event_error(self, event: dict[str, Any]) -> None:
-        """Raise the exception for an error event."""
-
-    def validate_chosen_options(self, chosen_options: list[str]) -> None:
-        """Raise if an option is invalid."""
-
-    def validate_params_input(self, params_input: Mapping[str, Any]) -> None:
-        """Raise if a form value is invalid."""
-
-    def _store_values(self, values: Mapping[str, Any], /) -> None:
-        """Copy form values to the task's params."""
-
-    def _route_downstream(self, context: Context, state: RequestState, answer: Answer, value: Any, /) -> None:
-        """Skip the tasks that the answer excludes."""
-
-
-def complete_outside_task(task: Operator, context: Context, event: Mapping[str, Any]) -> Any:
+def complete_outside_task(task: Any, effect: Effect, event: Mapping[str, Any]) -> Any:
     """Handle *event* like the standard operator, without pushing XComs or suspending.
 
     :raises ValueError: If the answer is invalid, because there is no request to reopen.
@@ -81,6 +51,6 @@ def complete_outside_task(task: Operator, context: Context, event: Mapping[str, 
         result["timedout"] = event["timedout"]
     responded_at = answer.responded_at.isoformat() if answer.responded_at else None
     task.hitl_summary_extra.update(result, responded_at=responded_at)
-    task._store_values(answer.params_input)
-    task._route_downstream(context, state, answer, result)
+    task.params = forms.merge_values(task.params, answer.params_input)
+    effect.apply(state, answer, result)
     return result

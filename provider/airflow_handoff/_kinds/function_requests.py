@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from functools import partial
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from airflow.sdk import Param
@@ -12,10 +12,12 @@ from pydantic import BaseModel
 
 from airflow_handoff._arguments import computed_users, enforcement
 from airflow_handoff._kinds.computed import UNSET, Computed, Question
+from airflow_handoff._kinds.content import PlainContent
+from airflow_handoff._request.content import AskAgain, build_revised_question
 from airflow_handoff._request.coroutines import await_result
 from airflow_handoff._request.function_arguments import select_context_values
 from airflow_handoff._request.parsing import arguments
-from airflow_handoff._request.runner import RequestRunner, build_revised_question
+from airflow_handoff._request.session import RequestSession
 from airflow_handoff._results import hints, unions
 from airflow_handoff._results.forms import form_secrets
 from airflow_handoff._results.forms.form_models import FilledForm
@@ -38,9 +40,9 @@ if TYPE_CHECKING:
 
     from airflow_handoff._request.definition import RequestArguments
     from airflow_handoff._results.options import ResultOptions
+    from airflow_handoff._results.pending import Release
     from airflow_handoff._results.rounds.revisions import ResultReviser
     from airflow_handoff.hitl.verdict import Revised
-    from airflow_handoff.operators.hitl import ApprovalOperator, HITLOperator
 
 _UNSET: Any = object()
 #: The resume argument with the fields that an instance of the form's model has prefilled.
@@ -52,43 +54,47 @@ _NOT_REVISED_NOTICE = (
 _NO_RESULT_BODY = "The task has produced no result."
 
 
-class FunctionRequest:
-    """The request of ``@task.hitl``, ``@task.hitl_entry`` or ``@task.hitl_branch``."""
+class FunctionRequest(PlainContent):
+    """The request of ``@task.hitl``, ``@task.hitl_entry`` or ``@task.hitl_branch``.
 
-    def __init__(
-        self,
-        task: HITLOperator,
-        runner: RequestRunner,
-        function: Callable[..., Any],
-        form_model: type[BaseModel] | None,
-    ) -> None:
+    :param form_error: Why the decorator's form cannot be asked. A pending request still finishes.
+    """
+
+    def __init__(self, session: RequestSession, form_error: str | None) -> None:
+        super().__init__(session)
+        task: Any = session.task
         self.task = task
-        self.runner = runner
-        self.function = function
-        self.form_model = form_model
+        self.function: Callable[..., Any] = task.python_callable
+        self.form_model: type[BaseModel] | None = task.form_model
+        self._form_error = form_error
 
     def create_state(self, *, is_new_request: bool = False) -> RequestState:
         """Call the function, and return the request that it describes."""
-        value = call_decorated_function(self.task, self.runner.context)
-        question_fields = self._convert_to_question(value).said()
+        if is_new_request and self._form_error:
+            raise InvalidQuestion(self._form_error)
+        return self._build_first_state(is_new_request)
+
+    def _build_first_state(self, is_new_request: bool) -> RequestState:
+        value = call_decorated_function(self.task, self.session.context)
+        question_fields = self._convert_to_question(value).get_given_fields()
         question = Question(**enforcement.drop_enforced_arguments(self.task, question_fields))
         state = self._build_question_state(question, is_new_request)
         if self.form_model is not None and (prefilled := list_prefilled_fields(question.form)):
-            self.runner.extra_kwargs[_PREFILLED_KEY] = prefilled
+            self.session.extra_kwargs[_PREFILLED_KEY] = prefilled
             self._describe_model(self.form_model).check_initial_values(state.question.form)
         return state
 
     def _describe_model(self, model_class: type[BaseModel]) -> FormModel:
-        return FormModel(partial(FilledForm, model_class), self.runner.extra_kwargs.get(_PREFILLED_KEY, ()))
+        return FormModel(partial(FilledForm, model_class), self.session.extra_kwargs.get(_PREFILLED_KEY, ()))
 
     def _build_question_state(self, question: Question, is_new_request: bool) -> RequestState:
         """Merge the function's question with the decorator's arguments."""
-        overrides = {name: value for name, value in question.said().items() if name != "result"}
+        overrides = {name: value for name, value in question.get_given_fields().items() if name != "result"}
         if overrides.pop("before", None) is not None:
             raise InvalidQuestion('"before" is supported only by @task.approval.')
         if "form" in overrides:
             self._check_form(overrides["form"])
-        request_args = apply_overrides(self.task, self.runner.arguments, overrides)
+        request_args = apply_overrides(self.task, self.session.arguments, overrides)
         if isinstance(request_args.options, Computed):
             raise InvalidQuestion(
                 f"{self.task.task_id!r} has no options. Pass them to the decorator or return them in a "
@@ -96,7 +102,7 @@ class FunctionRequest:
             )
         if self.task.kind == "approval":
             request_args = replace(request_args, read_result=lambda: question.result)
-        return self.runner.build_state(request_args, is_new_request=is_new_request)
+        return self.session.build_state(request_args, is_new_request=is_new_request)
 
     def _convert_to_question(self, value: Any) -> Question:
         """Convert the function's return value to a question.
@@ -132,19 +138,13 @@ class FunctionRequest:
                 "with initial values."
             )
 
-    def find_form_errors(self, answer: Answer, state: RequestState) -> Sequence[str]:
+    def find_answer_errors(self, state: RequestState, answer: Answer) -> Sequence[str]:
         """Return the reasons why the task's model does not accept the answer, if it has a model."""
-        if self.form_model is None:
-            return ()
+        reasons = super().find_answer_errors(state, answer)
+        if reasons or self.form_model is None:
+            return reasons
         fill = self._describe_model(self.form_model).fill_with_answer
         return arguments.collect_errors(fill, state.question.form, answer.params_input)
-
-    def find_missing_secrets(self, answer: Answer) -> Sequence[str]:
-        """Return the errors for the secrets of the task's model that a valid answer has not entered."""
-        if self.form_model is None:
-            return ()
-        filled_form = FilledForm(self.form_model, answer.params_input)
-        return arguments.collect_errors(form_secrets.check_secrets_are_entered, filled_form.model)
 
     def build_return_value(self, state: RequestState, answer: Answer, standard_result: dict[str, Any]) -> Any:
         """Return the standard result. If the form is a model, the values are an instance of it."""
@@ -154,42 +154,49 @@ class FunctionRequest:
         return {**standard_result, "params_input": filled_form.prepare_for_xcom()}
 
 
+class EntryRequest(FunctionRequest):
+    """The request of ``@task.hitl_entry``."""
+
+    def find_answer_errors(self, state: RequestState, answer: Answer) -> Sequence[str]:
+        """Also require the secrets of the task's model."""
+        reasons = super().find_answer_errors(state, answer)
+        # Another option may decline the form, and then needs no secret.
+        if reasons or self.form_model is None or list(answer.chosen_options) != [self.task.OK]:
+            return reasons
+        filled_form = FilledForm(self.form_model, answer.params_input)
+        return arguments.collect_errors(form_secrets.check_secrets_are_entered, filled_form.model)
+
+    def build_return_value(self, state: RequestState, answer: Answer, standard_result: dict[str, Any]) -> Any:
+        """Return only the model if OK is the only option."""
+        value = super().build_return_value(state, answer, standard_result)
+        if self.form_model is not None and list(state.question.options) == [self.task.OK]:
+            return value["params_input"]
+        return value
+
+
 class ResultRequest(FunctionRequest):
     """The request of ``@task.approval``, which holds the function's result until it is approved."""
 
-    task: ApprovalOperator
-
-    def __init__(
-        self,
-        task: ApprovalOperator,
-        runner: RequestRunner,
-        function: Callable[..., Any],
-        form_model: type[BaseModel] | None,
-        options: ResultOptions,
-    ) -> None:
-        super().__init__(task, runner, function, form_model)
+    def __init__(self, session: RequestSession, form_error: str | None, options: ResultOptions) -> None:
+        super().__init__(session, form_error)
         self.options = options
 
-    @property
+    @cached_property
     def held_result(self) -> HeldResult:
-        """The result. The runner keeps it, because each hook of the operator creates its own request."""
-        runner = self.runner
-        if not isinstance(runner.held_result, HeldResult):
-            has_multiple_outputs = bool(self.task.multiple_outputs)
-            runner.held_result = HeldResult(self.options, runner, has_multiple_outputs=has_multiple_outputs)
-        return runner.held_result
+        """The result."""
+        return HeldResult(self.options, self.session, has_multiple_outputs=bool(self.task.multiple_outputs))
 
-    def create_state(self, *, is_new_request: bool = False) -> RequestState:
+    def _build_first_state(self, is_new_request: bool) -> RequestState:
         """Return the request for the function's result, or for the first draft of an earlier attempt."""
         build_state = partial(self._build_result_state, is_new_request=is_new_request)
-        if is_new_request and "revise" in self.runner.policy.callables:
+        if is_new_request and "revise" in self.session.policy.callables:
             return self._create_reviser().start_first_round(self._compute_question_fields, build_state)
         return build_state(self._compute_question_fields())
 
     def _create_reviser(self) -> ResultReviser:
         from airflow_handoff._results.rounds.revisions import ResultReviser
 
-        return ResultReviser(self.held_result, Question)
+        return ResultReviser(self, self.held_result, Question)
 
     def start_next_round(self, state: RequestState, verdict: Revised) -> RequestState:
         """Return *state* with the draft of the next round."""
@@ -200,9 +207,9 @@ class ResultRequest(FunctionRequest):
 
     def _compute_question_fields(self) -> dict[str, Any]:
         """Call the function, and return the fields of its :class:`Question`, including the result."""
-        value = call_decorated_function(self.task, self.runner.context)
+        value = call_decorated_function(self.task, self.session.context)
         if isinstance(value, (Question, AskedQuestion)):
-            question_fields = self._convert_to_question(value).said()
+            question_fields = self._convert_to_question(value).get_given_fields()
         else:
             question_fields = {"result": value}
         if "result" not in question_fields:  # The body is the result.
@@ -233,11 +240,11 @@ class ResultRequest(FunctionRequest):
                 f"it with `-> {type(result).__qualname__}`, or `-> {type(result).__qualname__} | Question`, "
                 "so that downstream tasks can deserialize the result."
             )
-        body = question_fields.get("body", self.runner.arguments.body)
+        body = question_fields.get("body", self.session.arguments.body)
         stored_proposal = self.held_result.store_proposal(result, question_fields.get("before"), body)
         overrides = {name: value for name, value in question_fields.items() if name != "before"}
         if self.options.edit or stored_proposal.proposal.table:
-            overrides["form"] = _build_review_form(self.runner, question_fields, stored_proposal)
+            overrides["form"] = _build_review_form(self.session, question_fields, stored_proposal)
         if body is None and unions.is_result_missing(result, hint):
             overrides["body"] = _NO_RESULT_BODY
         shown_result = stored_proposal.shown_result
@@ -259,7 +266,7 @@ class ResultRequest(FunctionRequest):
         :raises InvalidQuestion: If *revision* does not provide a new result.
         """
         is_partial = isinstance(revision, Question)
-        changes = revision.said() if is_partial else {}
+        changes = revision.get_given_fields() if is_partial else {}
         result = changes.pop("result", _UNSET)
         before = changes.pop("before", _UNSET)
         if is_partial:
@@ -283,9 +290,9 @@ class ResultRequest(FunctionRequest):
             changes["form"] = convert_fields_to_params(own_fields)
         if before is _UNSET:
             before = self.held_result.read_stored_result(keys.XCom.BEFORE) if state.files else None
-        question_fields = {"body": self.runner.arguments.body, **changes, "result": result, "before": before}
+        question_fields = {"body": self.session.arguments.body, **changes, "result": result, "before": before}
         review_question, stored_proposal = self._store_proposal(question_fields)
-        question = Question(body=review_question.body, form=review_question.form).changing(new_question)
+        question = Question(body=review_question.body, form=review_question.form).apply_to(new_question)
         return stored_proposal.attach_to_request(state.replace_question(question))
 
     def _check_body_is_result(self, state: RequestState, rejected: Any, new_body: str | None) -> None:
@@ -312,7 +319,7 @@ class ResultRequest(FunctionRequest):
         if new_state.result is not None:
             retained["result"] = new_state.result.model_copy(update={"notice": notice})
         new_state = new_state.model_copy(update=retained).replace_question(question)
-        self.runner.discard_answer_and_reopen(new_state, Refused((reason,), answer=answer))
+        raise AskAgain(new_state, Refused((reason,), answer=answer))
 
     def build_return_value(self, state: RequestState, answer: Answer, standard_result: dict[str, Any]) -> Any:
         """Release the approved result, or ask again if it is not the one that was shown."""
@@ -324,17 +331,42 @@ class ResultRequest(FunctionRequest):
             self._recompute_and_reopen(state, answer, f"Asked again: {change.reason}")
         if release.result is not None and state.result_round < state.round:
             self._recompute_and_reopen(state, answer, _NOT_REVISED_NOTICE)
-        return self.held_result.publish_release(state, answer, release)
+        value = self.held_result.publish_release(state, answer, release)
+        if self.options.edit or self.options.row_key:
+            self._record_corrections(release)
+        return value
+
+    def _record_corrections(self, release: Release) -> None:
+        if release.diff or (release.table and release.table.patch.excluded):
+            from airflow_handoff._checks import checks
+
+            checks.fail_for_lost_correction(self.task)
+        if release.table is None:  # An empty result has no table that pushes these.
+            if self.options.row_key:
+                self.session.records[keys.EXCLUDED] = []
+            if not self.held_result.fields:
+                self.session.records[keys.DIFF] = {}
+
+    def apply_corrections(self, state: RequestState, values: Mapping[str, Any]) -> RequestState:
+        """Return *state* with the result that these form values would release."""
+        return self.held_result.store_corrections(state, values)
+
+    def find_answer_errors(self, state: RequestState, answer: Answer) -> Sequence[str]:
+        """Also check the corrections of an approval."""
+        if self.task.APPROVE not in answer.chosen_options:  # A rejection needs no valid form.
+            return ()
+        reasons = super().find_answer_errors(state, answer)
+        return reasons or self.held_result.find_approval_errors(state, answer.params_input)
 
 
 def _build_review_form(
-    runner: RequestRunner, question_fields: Mapping[str, Any], stored_proposal: StoredProposal
+    session: RequestSession, question_fields: Mapping[str, Any], stored_proposal: StoredProposal
 ) -> dict[str, Any]:
     """Return the fields that correct the result, followed by the request's own."""
     if "form" in question_fields:
         own_params = form_secrets.build_params_without_secrets(question_fields["form"])
     else:
-        own_params = convert_fields_to_params(runner.arguments.form)
+        own_params = convert_fields_to_params(session.arguments.form)
     editable = stored_proposal.proposal.fields
     table = stored_proposal.proposal.table
     duplicates = own_params.keys() & editable.keys()
@@ -367,7 +399,7 @@ def convert_fields_to_params(form: Mapping[str, FormField]) -> dict[str, Param]:
 
 
 def apply_overrides(
-    operator: HITLOperator, request_args: RequestArguments, overrides: Mapping[str, Any]
+    operator: Any, request_args: RequestArguments, overrides: Mapping[str, Any]
 ) -> RequestArguments:
     """Return the arguments with computed values. ``approve_if`` can read them from the operator."""
     values = dict(overrides)

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 
 from airflow_handoff._arguments import effective
 from airflow_handoff._checks import structure, tasks
 from airflow_handoff._request.downstream import skipping
-from airflow_handoff._request.errors import WorkAfterRejection
+from airflow_handoff._request.errors import HumanRejected, WorkAfterRejection
 from airflow_handoff.compat import comms
 from airflow_handoff.findings import is_finding_ignored
 from airflow_handoff.hitl.guards import rejections
@@ -18,6 +20,7 @@ from airflow_handoff.hitl.task_rules import ROUTING_ARGUMENTS
 if TYPE_CHECKING:
     from airflow.sdk import BaseOperator, Context
 
+    from airflow_handoff.compat.structure import Operator
     from airflow_handoff.hitl.guards.graph import Graph
 
 
@@ -27,19 +30,67 @@ class UnstoppedWork(NamedTuple):
     task_ids: Sequence[str]
     routing: Routing
 
-    def fail_task(
-        self, task: BaseOperator, context: Context, value: object, approval_key: str, respondent: str | None
-    ) -> NoReturn:
-        """Store the task's result, and fail it without retries."""
-        if comms.is_task_running(context):
-            comms.push_result(context["ti"], value, task.log)
-            if self.routing.skipped:
-                skipping.record_routing(context, self.routing)
-        setting = "fail_on_reject=True" if hasattr(task, "fail_on_reject") else 'on_reject="fail"'
-        raise WorkAfterRejection(approval_key, respondent, self.task_ids, setting)
+
+@dataclass
+class Rejection:
+    """Stops the work after an approval or a summary, by skipping tasks or by failing.
+
+    :param targets: The tasks to skip.
+    :param has_result: Whether the task returns a value all the same.
+    :param all_levels: Whether *targets* stand for all downstream tasks.
+    :param has_own_skipping: Whether a subclass overrides ``skip``, which then gets the targets.
+    """
+
+    task: Any
+    context: Context
+    targets: Sequence[Operator]
+    policy: skipping.RejectPolicy = "any"
+    is_set_to_fail: bool = False
+    has_result: bool = True
+    all_levels: bool = False
+    has_own_skipping: bool = False
+
+    @cached_property
+    def _unstopped_work(self) -> UnstoppedWork | None:
+        if self.is_set_to_fail or self.has_own_skipping:
+            return None
+        routing = skipping.build_routing(
+            self.task, self.targets, self.policy, has_result=self.has_result, all_levels=self.all_levels
+        )
+        return _find_unstopped_work(self.task, routing)
+
+    @property
+    def fails_task(self) -> bool:
+        """Whether the task is set to fail, or must fail because skipping would not stop the work."""
+        return self.is_set_to_fail or self._unstopped_work is not None
+
+    def stop_work(self, value: object, approval_key: str, respondent: str | None) -> None:
+        """Skip the targets, or else store *value* and fail the task without retries."""
+        task = self.task
+        context = self.context
+        if self.fails_task:
+            self._fail_task(value, approval_key, respondent)
+        if self.has_own_skipping:
+            skipping.exclude_tasks(task, context, value, targets=[], later_tasks=False)
+            task.skip(ti=context["ti"], tasks=self.targets)
+        else:
+            skipping.exclude_tasks(
+                task, context, value, self.targets, self.policy, all_levels=self.all_levels
+            )
+
+    def _fail_task(self, value: object, approval_key: str, respondent: str | None) -> NoReturn:
+        work = self._unstopped_work
+        if comms.is_task_running(self.context):
+            comms.push_result(self.context["ti"], value, self.task.log)
+            if work and work.routing.skipped:
+                skipping.record_routing(self.context, work.routing)
+        if work is None:
+            raise HumanRejected(approval_key, respondent)
+        setting = "fail_on_reject=True" if hasattr(self.task, "fail_on_reject") else 'on_reject="fail"'
+        raise WorkAfterRejection(approval_key, respondent, work.task_ids, setting)
 
 
-def find_unstopped_work(task: BaseOperator, routing: Routing) -> UnstoppedWork | None:
+def _find_unstopped_work(task: BaseOperator, routing: Routing) -> UnstoppedWork | None:
     """Return what would still run if the running approval or summary skipped the tasks of *routing*."""
     if not task.downstream_task_ids:  # The task may not belong to a Dag.
         return None
@@ -68,3 +119,12 @@ def withhold_asset_events(task: Any) -> None:
     if task.outlets and not is_finding_ignored(task, "outlets-on-approval"):
         task.log.info("Emitting no asset events, because of the rejection.")
         task.outlets = []
+
+
+def drop_summarized_tasks(targets: Sequence[Operator]) -> list[Operator]:
+    """Exclude approval summaries and their downstream tasks, which the summary decides on."""
+    summaries = [task for task in targets if hasattr(task, "_approval_summary")]
+    summarized_ids = {task.task_id for task in summaries}
+    for task in summaries:
+        summarized_ids |= task.get_flat_relative_ids(upstream=False)
+    return [task for task in targets if task.task_id not in summarized_ids]

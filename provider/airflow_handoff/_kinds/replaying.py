@@ -10,7 +10,7 @@ import copy
 import logging
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import Any, NoReturn
 
 from pydantic import BaseModel
 
@@ -19,8 +19,9 @@ from airflow_handoff._kinds.function_requests import call_decorated_function, co
 from airflow_handoff._request.approvers import assignees
 from airflow_handoff._request.attempts.call_recovery import UnusedReplies
 from airflow_handoff._request.attempts.once import OnceResult, run_once
+from airflow_handoff._request.content import AskAgain
 from airflow_handoff._request.errors import HumanTimeout
-from airflow_handoff._request.runner import RequestRunner
+from airflow_handoff._request.session import RequestSession
 from airflow_handoff._request.turns import Turns
 from airflow_handoff._results import hints
 from airflow_handoff._results.forms import form_secrets
@@ -31,7 +32,6 @@ from airflow_handoff._results.once.once_types import restore_types
 from airflow_handoff._results.once.once_values import compute_result
 from airflow_handoff.compat.errors import AirflowFailException
 from airflow_handoff.compat.secrets import redact_in_task
-from airflow_handoff.compat.suspension import update_resume_kwargs
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import replay
 from airflow_handoff.hitl.question import Answer, Respondent
@@ -40,9 +40,6 @@ from airflow_handoff.hitl.recovery import Call
 from airflow_handoff.hitl.replay import Progress, QuestionRecord
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import Refused
-
-if TYPE_CHECKING:
-    from airflow_handoff.operators.hitl import HITLOperator
 
 log = logging.getLogger(__name__)
 
@@ -98,9 +95,8 @@ class Conversation:
     :param failure: An error that fails the task even if the function catches it.
     """
 
-    operator: HITLOperator
-    runner: RequestRunner
-    build_state: Callable[[RequestRunner, Question], RequestState]
+    session: RequestSession
+    build_state: Callable[[Question], RequestState]
     answered: list[QuestionRecord]
     unused_replies: UnusedReplies
     finish_latest: Callable[[], Any] | None = None
@@ -121,21 +117,13 @@ class Conversation:
     def call_function(self) -> Any:
         """Run the task's function."""
         try:
-            return call_decorated_function(self.operator, self.runner.context)
+            return call_decorated_function(self.session.task, self.session.context)
         except BaseException as error:
             member = self.turns.unwrap_group(error)
-            self._save_late_results(member)
+            self._save_progress()
             if member is error:
                 raise
             raise member from member.__cause__
-
-    def _save_late_results(self, error: BaseException) -> None:
-        """Let each ``once()`` in another thread finish before the task suspends, and keep its result."""
-        if self.asked is None:
-            return
-        self.turns.wait_for_once_calls(_FINISH_SECONDS)
-        self._save_progress(self.asked)
-        update_resume_kwargs(error, self.runner.extra_kwargs)
 
     def ask(self, name: str | None, question: Question, *, is_strict: bool) -> tuple[Answer, Any]:
         """Return the recorded answer with its form, or suspend the task."""
@@ -161,11 +149,11 @@ class Conversation:
         self._advance_position(current, is_strict)
         self.form_model = _describe_form_model(question.form)
         self.calls[self.position] = (current, _describe_initial_values(params))
-        question_with_params = Question(**{**question.said(), "form": params})
+        question_with_params = Question(**{**question.get_given_fields(), "form": params})
         if self.position > len(self.answered):
             self._ask_now(current | self._find_twins(), question_with_params)
             return self._read_answer(pending_state=None)
-        pending_state = self.runner.resumed_state if self.position == len(self.answered) else None
+        pending_state = self.session.resumed_state if self.position == len(self.answered) else None
         recorded = self.answered[self.position - 1]
         if pending_state and "passed_digest" in current and "passed_digest" not in recorded:  # Before 0.13.
             shown_params = convert_fields_to_params(pending_state.question.form)
@@ -185,7 +173,7 @@ class Conversation:
         """
         entry = self.answered[self.position - 1]
         if entry["answer"] is None:
-            raise HumanTimeout(self.operator.task_id, entry["reason"] or "")
+            raise HumanTimeout(self.session.arguments.task_id, entry["reason"] or "")
         answer = Answer.model_validate(copy.deepcopy(entry["answer"]))
         form: Any = dict(answer.params_input)
         if self.form_model is not None:
@@ -205,7 +193,7 @@ class Conversation:
             return model.fill_with_answer(pending_state.question.form, answer.params_input)
         except ValueError as error:
             if answer.respondent is None:  # The defaults applied on timeout are invalid.
-                raise HumanTimeout(self.operator.task_id, str(error)) from None
+                raise HumanTimeout(self.session.arguments.task_id, str(error)) from None
             if pending_state is None:
                 raise
             self._reopen_after_invalid_answer(pending_state, answer, str(error))
@@ -302,7 +290,7 @@ class Conversation:
             self._check_once_complete(once_name)
             return record_secrets(value)
 
-        result = run_once(self.runner.context, self.operator.retries, name, compute_value)
+        result = run_once(self.session.context, self.session.arguments.retries, name, compute_value)
         self._finished_once_names.add(once_name)
         if is_recovered:
             self.recovered_questions += self.unused_replies.take_questions_inside(once_name)
@@ -348,35 +336,37 @@ class Conversation:
         self.answered.append(record | ending)
 
     def _build_checked_state(self, question: Question) -> RequestState:
-        state = self.build_state(self.runner, question)
+        state = self.build_state(question)
         if self.form_model is not None:
             self.form_model.check_initial_values(state.question.form)
         return state
 
     def _open_request(self, record: QuestionRecord, state: RequestState) -> NoReturn:
-        self._save_progress(record)
-        self.runner.call = Call.from_records(record, self.answered)
-        self.runner.open_and_suspend(state)
+        self.asked = record
+        self.session.call = Call.from_records(record, self.answered)
+        raise AskAgain(state)
 
     def _reopen_after_invalid_answer(self, state: RequestState, answer: Answer, reason: str) -> NoReturn:
         """Reopen the request because the answer fails a model that only the function knows."""
         record = self.answered.pop()  # The request reopens with the subject and body of this record.
         del record["answer"], record["reason"]
         self.finish_latest = None
-        self._save_progress(record)
-        self.runner.discard_answer_and_reopen(state, Refused((reason,), answer=answer))
+        self.asked = record
+        raise AskAgain(state, Refused((reason,), answer=answer))
 
-    def _save_progress(self, asked: QuestionRecord) -> None:
-        """Save the answers so far and the current question in the resume kwargs."""
-        self.asked = asked
+    def _save_progress(self) -> None:
+        """Save the answers so far and the current question in the resume kwargs, if the function asks."""
+        if self.asked is None:
+            return
+        self.turns.wait_for_once_calls(_FINISH_SECONDS)  # The results of other threads must be kept too.
         progress = Progress(
             answered=self.answered,
-            asked=asked,
+            asked=self.asked,
             known=self.unused_replies.serialize(),
             done={name: result.value for name, result in self.once_results.items()},
             done_types={name: result.types for name, result in self.once_results.items() if result.types},
         )
-        self.runner.extra_kwargs = replay.serialize_progress(progress)
+        self.session.extra_kwargs = replay.serialize_progress(progress)
 
     def finish_latest_request(self) -> None:
         """Record the latest answer and send its notifications, at most once."""

@@ -50,12 +50,6 @@ def suspend_task(
     operator.defer(trigger=trigger(), method_name=method_name, kwargs=kwargs)
 
 
-def update_resume_kwargs(error: BaseException, kwargs: Mapping[str, Any]) -> None:
-    """Replace some resume kwargs, if *error* is the exception of :func:`suspend_task`."""
-    if type(error).__name__ in ("TaskAwaitingInput", "TaskDeferred"):
-        vars(error)["kwargs"].update(kwargs)
-
-
 class _SerializedTrigger:
     """A serialized trigger whose class is not imported."""
 

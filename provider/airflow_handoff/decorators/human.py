@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, Unpack, cast, overload
 
 from airflow_handoff.operators.taskflow import (
     ApprovalFunctionOperator,
@@ -15,7 +15,6 @@ from airflow_handoff.operators.taskflow import (
 
 if TYPE_CHECKING:
     from airflow.sdk.bases.decorator import Task, TaskDecorator
-    from typing_extensions import Unpack
 
     from airflow_handoff.operators import keywords
 

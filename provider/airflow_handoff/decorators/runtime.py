@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Unpack
 
 from airflow_handoff.operators.runtime import RuntimeFunctionOperator, function_decorator
 
 if TYPE_CHECKING:
-    from typing_extensions import Unpack
-
     from airflow_handoff.compat.taskflow import TaskDecorator
     from airflow_handoff.coordinators.base import SubprocessCoordinator
     from airflow_handoff.operators.keywords import RuntimeTaskArguments

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import sys
 from collections.abc import Collection, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Unpack
 
 from airflow_handoff.compat.providers import configure_apprise, require_provider
 from airflow_handoff.hitl.presentation.text import truncate_at_word
@@ -15,7 +15,6 @@ from airflow_handoff.notifications.builder import Notification
 if TYPE_CHECKING:
     from airflow.sdk import Context
     from apprise import Apprise
-    from typing_extensions import Unpack
 
 
 #: Matches a single tag. Apprise splits on these separators, and "all" and "always" match every service.

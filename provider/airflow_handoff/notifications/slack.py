@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Collection, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Unpack
 
 from airflow_handoff.compat.providers import require_provider
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates
@@ -32,7 +32,6 @@ from airflow_handoff.notifications.content import INCOMPLETE_NOTICE, build_forwa
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
-    from typing_extensions import Unpack
 
 #: Slack's limits on a header, the number of buttons and a button's URL.
 MAX_HEADER = 150

@@ -10,7 +10,7 @@ from email.headerregistry import HeaderRegistry, UniqueUnstructuredHeader
 from email.message import EmailMessage
 from email.policy import SMTP, Policy
 from email.utils import getaddresses, localtime, make_msgid
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Unpack
 from urllib.parse import urlsplit
 
 from airflow_handoff._airflow import mail, plugin_calls
@@ -23,7 +23,6 @@ from airflow_handoff.notifications.content import INCOMPLETE_NOTICE
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
-    from typing_extensions import Unpack
 
 #: Gmail clips messages of about 102 KB. This leaves room for the headers that servers add.
 MAX_BYTES = 78_000

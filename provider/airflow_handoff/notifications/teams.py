@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Unpack
 
 from airflow.sdk import BaseHook
 
@@ -16,7 +16,6 @@ from airflow_handoff.notifications.content import build_forwarding_warning
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
-    from typing_extensions import Unpack
 
 #: Teams accepts 28 KB per message. It counts UTF-16, which takes two bytes for most characters.
 MAX_CHARS = 13_000

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import time
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Unpack
 from uuid import UUID, uuid4, uuid5
 
 from airflow.sdk import BaseHook
@@ -25,7 +25,6 @@ from airflow_handoff.notifications.builder import (
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
-    from typing_extensions import Unpack
 
 #: The entry in the request's threads from which its message IDs are derived.
 _NAMESPACE = "webhook:namespace"

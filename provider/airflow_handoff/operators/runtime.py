@@ -21,7 +21,7 @@ import os  # noqa: E402
 from collections.abc import Callable, Collection, Mapping, Sequence  # noqa: E402
 from datetime import UTC, datetime, timedelta  # noqa: E402
 from types import CodeType  # noqa: E402
-from typing import TYPE_CHECKING, Any, ClassVar  # noqa: E402
+from typing import TYPE_CHECKING, Any, ClassVar, Unpack  # noqa: E402
 
 from airflow_handoff._schema.keys import Call  # noqa: E402
 from airflow_handoff._supervisor.config import read_json_option  # noqa: E402
@@ -48,7 +48,6 @@ from airflow_handoff.exceptions import LaunchError  # noqa: E402
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
-    from typing_extensions import Unpack
 
     from airflow_handoff._supervisor.bridge import TaskBridge
     from airflow_handoff.coordinators.base import SubprocessCoordinator

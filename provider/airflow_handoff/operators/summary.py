@@ -3,23 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any, Literal, Unpack
 
 from airflow.sdk import BaseOperator
 
 from airflow_handoff._arguments import effective, enforcement, mapping
 from airflow_handoff._outputs import outputs
 from airflow_handoff._outputs.references import ResultReference
-from airflow_handoff._request.errors import HumanRejected
 from airflow_handoff._request.parsing import arguments, dagchecks
-from airflow_handoff.compat import comms, standard
+from airflow_handoff.compat import standard
 from airflow_handoff.exceptions import InvalidQuestion
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
-    from typing_extensions import Unpack
 
-    from airflow_handoff.compat.structure import Operator
     from airflow_handoff.operators.keywords import OperatorArguments
 
 Require = Literal["any", "all", "majority"]
@@ -121,34 +118,15 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
         outputs.push_keys(self, context, result, records={})
         if is_approved:
             return result
-        self._stop_work(context, result, f"With {approved} of {total} approved, the summary")
-        return result
-
-    def _stop_work(self, context: Context, result: dict[str, Any], cause: str) -> None:
-        """Act on a rejection, by failing or by skipping tasks."""
         from airflow_handoff._kinds import rejections
-        from airflow_handoff._request.downstream import skipping
 
-        if self.on_reject == "fail":
-            comms.push_result(context["ti"], result, self.log)
-            raise HumanRejected(self.task_id, cause)
-        targets = dagchecks.list_skippable_tasks(self, all_levels=False)
-        routing = skipping.build_routing(self, targets, "any", has_result=True)
-        if work := rejections.find_unstopped_work(self, routing):
-            work.fail_task(self, context, result, self.task_id, cause)
         rejections.withhold_asset_events(self)
-        skipping.exclude_tasks(self, context, result, targets, policy="any")
+        targets = dagchecks.list_skippable_tasks(self, all_levels=False)
+        rejection = rejections.Rejection(self, context, targets, is_set_to_fail=self.on_reject == "fail")
+        rejection.stop_work(result, self.task_id, f"With {approved} of {total} approved, the summary")
+        return result
 
     def _count_needed_approvals(self, total: int) -> int:
         if isinstance(self.require, int):
             return self.require
         return {"any": 1, "majority": total // 2 + 1, "all": total}[self.require]
-
-
-def drop_summarized_tasks(targets: Sequence[Operator]) -> list[Operator]:
-    """Exclude approval summaries and their downstream tasks, which the summary decides on."""
-    summaries = [task for task in targets if isinstance(task, ApprovalSummaryOperator)]
-    summarized_ids = {task.task_id for task in summaries}
-    for task in summaries:
-        summarized_ids |= task.get_flat_relative_ids(upstream=False)
-    return [task for task in targets if task.task_id not in summarized_ids]

@@ -67,7 +67,7 @@ from airflow.serialization.serialized_objects import LazyDeserializedDAG
 dag = runpy.run_path(sys.argv[1])["support_reply"]()
 dag.resolve_template_files()
 LazyDeserializedDAG.from_dag(dag)
-print(json.dumps(list(sys.modules)))
+print(json.dumps([name for name, module in sys.modules.items() if "__path__" not in dir(module)]))
 """
 
 
@@ -90,12 +90,12 @@ def test_plain_approval_loads_only_what_it_uses():
 
 
 @pytest.mark.slow
-def test_parsing_the_first_example_of_the_readme_loads_at_most_80_modules(tmp_path):
-    """It has ``@task.approval`` with a quorum, corrections and revisions."""
+def test_parsing_the_first_example_of_the_readme_loads_at_most_70_modules(tmp_path):
+    """It has ``@task.approval`` with a quorum, corrections and revisions. Packages are not counted."""
     example = re.search(r"```python\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)[1]
     assert "@task.approval" in example
     (tmp_path / "example.py").write_text(example)
     output = subprocess.check_output([sys.executable, "-c", PARSER, tmp_path / "example.py"], text=True)
     modules = [name for name in json.loads(output.splitlines()[-1]) if name.startswith("airflow_handoff")]
     assert select_loaded(("_request.runner", "_results.held", "_kinds.function_requests"), modules) == ()
-    assert len(modules) <= 80, modules
+    assert len(modules) <= 70, modules

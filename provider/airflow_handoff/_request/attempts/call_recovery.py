@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from airflow_handoff._request import recording
 from airflow_handoff._request.attempts import recovery
+from airflow_handoff._request.content import Content
 from airflow_handoff._request.outcomes import DecidedRequest
-from airflow_handoff._request.runner import RequestRunner
 from airflow_handoff.hitl.past_events import PastEvent, parse_past_event
 from airflow_handoff.hitl.question import Answer
 from airflow_handoff.hitl.recovered_calls import select_replies
@@ -20,18 +21,19 @@ from airflow_handoff.hitl.validation import Accepted, validate_answer
 class UnusedReplies:
     """The answers and timeouts of earlier attempts that no call has used yet."""
 
-    def __init__(self, runner: RequestRunner, replies: Iterable[PastEvent]) -> None:
-        self._runner = runner
+    def __init__(self, content: Content, replies: Iterable[PastEvent]) -> None:
+        self._content = content
+        self._session = content.session
         self._replies = list(replies)
 
     @classmethod
-    def load(cls, runner: RequestRunner, records: Sequence[Mapping[str, Any]]) -> UnusedReplies:
+    def load(cls, content: Content, records: Sequence[Mapping[str, Any]]) -> UnusedReplies:
         """Read what :meth:`serialize` returned. Format version 1 stored answers without their digests."""
         replies = [parse_past_event(record) for record in records]
         if all(reply.identifies_question for reply in replies):
-            return cls(runner, replies)
-        logged_answers = [event.answer for event in recovery.fetch_past_events(runner) if event.is_countable]
-        return cls(runner, (reply.restore_digest(logged_answers) for reply in replies))
+            return cls(content, replies)
+        logged_answers = [event.answer for event in content.session.fetch_past_events() if event.is_countable]
+        return cls(content, (reply.restore_digest(logged_answers) for reply in replies))
 
     def serialize(self) -> list[dict[str, Any]]:
         """Return the replies for the resume kwargs."""
@@ -53,7 +55,7 @@ class UnusedReplies:
         self._replies = [reply for reply in self._replies if reply not in replies]
         ending = None if is_overtaken else self._apply_reply(state, latest)
         if ending is None and latest.kind == "answer":
-            recovery.log_lost_answer(self._runner, state, latest, is_overtaken=is_overtaken)
+            recovery.log_lost_answer(self._session, state, latest, is_overtaken=is_overtaken)
         return ending
 
     def take_questions_inside(self, once_name: str) -> list[QuestionRecord]:
@@ -78,7 +80,9 @@ class UnusedReplies:
         calls = {(reply.call_name, reply.question_number) for reply in self._replies}
         if (call.name, call.position) in calls:
             subject = state.question.subject
-            self._runner.log.warning("Asking %r again, because it has changed since an earlier try.", subject)
+            self._session.log.warning(
+                "Asking %r again, because it has changed since an earlier try.", subject
+            )
 
     def _take_unidentified_answer(
         self, state: RequestState, replies: Sequence[PastEvent]
@@ -100,10 +104,10 @@ class UnusedReplies:
             defaults = Answer(chosen_options=options, responded_at=reply.answer.responded_at)
             decision: object = validate_answer(state, defaults)
         else:
-            decision = recovery.evaluate_answer(self._runner, state, reply)
+            decision = recovery.evaluate_answer(self._content, state, reply)
         if not isinstance(decision, Accepted):
             return None
         if reply.is_in_row:  # The earlier answers were already recorded and notified.
-            state = self._runner.restore_threads(state)
-            self._runner.finish(DecidedRequest(state, decision.answer))
+            state = self._session.restore_threads(state)
+            recording.report_decision(self._session, DecidedRequest(state, decision.answer), "answered")
         return QuestionRecord(answer=decision.answer.model_dump(mode="json"), reason=None)

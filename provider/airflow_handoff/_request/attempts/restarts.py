@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from airflow_handoff._airflow import plugin_calls
 from airflow_handoff._airflow.plugin_calls import LastOpening
 from airflow_handoff._request import opening, suspend
-from airflow_handoff._request.attempts import recovery
 from airflow_handoff.hitl.past_events import PastEvent
 from airflow_handoff.hitl.presentation.earlier_attempts import (
     EARLIER_ATTEMPTS,
@@ -16,9 +16,11 @@ from airflow_handoff.hitl.presentation.earlier_attempts import (
     QuestionIdentity,
     hash_subject,
 )
-from airflow_handoff.hitl.recovery import has_outdated_answer, list_lost_objections
+from airflow_handoff.hitl.recovery import Call, has_outdated_answer, list_lost_objections
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.timeouts import TimeoutObstacle
+
+if TYPE_CHECKING:
+    from airflow_handoff.compat.structure import RuntimeTaskInstanceProtocol
 
 
 def cancels_open_request(last: LastOpening | None, state: RequestState, events: Sequence[PastEvent]) -> bool:
@@ -43,24 +45,32 @@ def cancels_open_request(last: LastOpening | None, state: RequestState, events: 
     return last["shown"] != {"subject": question.subject, "body": body, "options": list(question.options)}
 
 
-def describe_earlier_attempts(runner: recovery.Runner, state: RequestState) -> dict[str, EarlierAttempts]:
+def find_cleared_question(last: LastOpening | None, state: RequestState) -> RequestState | None:
+    """Return the open request that a clear has ended, for a task that may ask several questions.
+
+    A retry may come back to any of them, so it cancels none.
+    """
+    if last is None or not (last["is_open"] and last["is_cleared"]):
+        return None
+    subject = last["shown"]["subject"] if last["shown"] else state.question.subject
+    return state.replace_question(state.question.model_copy(update={"subject": subject}))
+
+
+def describe_earlier_attempts(
+    ti: RuntimeTaskInstanceProtocol, state: RequestState, events: Sequence[PastEvent], call: Call | None
+) -> dict[str, EarlierAttempts]:
     """Return the context from which messages say what earlier attempts leave standing."""
-    ti = runner.context["ti"]
-    decision = _fetch_earlier_decision(runner, state)
-    events = runner.past_events or recovery.fetch_past_events(runner)
-    objections = list_lost_objections(events, state, runner.call, ti.try_number)
-    is_outdated = has_outdated_answer(events, state, runner.call, ti.try_number)
+    decision = fetch_earlier_decision(ti, state, call)
+    objections = list_lost_objections(events, state, call, ti.try_number)
+    is_outdated = has_outdated_answer(events, state, call, ti.try_number)
     return {EARLIER_ATTEMPTS: EarlierAttempts(decision, objections, is_outdated)}
 
 
-def find_obstacle_before_clear(runner: recovery.Runner, state: RequestState) -> TimeoutObstacle | None:
-    """Return why the timeout must not approve after a clear, or ``None`` if it may."""
-    decision = _fetch_earlier_decision(runner, state)
-    return decision.find_timeout_obstacle(state) if decision else None
-
-
-def _fetch_earlier_decision(runner: recovery.Runner, state: RequestState) -> EarlierDecision | None:
-    position = runner.call.position if runner.call else None
+def fetch_earlier_decision(
+    ti: RuntimeTaskInstanceProtocol, state: RequestState, call: Call | None
+) -> EarlierDecision | None:
+    """Return how the request was decided before its task was cleared, if it was."""
+    position = call.position if call else None
     question = QuestionIdentity(state.digest, hash_subject(state.question.subject), position)
-    record = plugin_calls.fetch_earlier_decision(runner.context["ti"], question)
+    record = plugin_calls.fetch_earlier_decision(ti, question)
     return EarlierDecision.parse(record) if record else None

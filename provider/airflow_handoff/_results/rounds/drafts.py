@@ -26,7 +26,7 @@ from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.state import RequestState
 
 if TYPE_CHECKING:
-    from airflow_handoff._request.runner import RequestRunner
+    from airflow_handoff._request.session import RequestSession
 
 _MAX_ATTACHED_CHARS = 20_000
 
@@ -69,9 +69,9 @@ class DraftUnavailable(Exception):
 class RoundDrafts:
     """The drafts that the attempts since the last clear have for one round."""
 
-    def __init__(self, runner: RequestRunner, round_number: int) -> None:
-        self._runner = runner
-        self._ti = runner.context["ti"]
+    def __init__(self, session: RequestSession, round_number: int) -> None:
+        self._session = session
+        self._ti = session.context["ti"]
         self._round = round_number
         self._stored: plugin_calls.StoredDrafts | None = None
 
@@ -92,7 +92,7 @@ class RoundDrafts:
 
     def log_lost_draft(self, error: Exception) -> None:
         """Explain why a stored draft is not used."""
-        self._runner.log.warning(
+        self._session.log.warning(
             "A draft of round %d cannot be restored, because %s.", self._round, _explain_error(error)
         )
 
@@ -116,17 +116,17 @@ class RoundDrafts:
                 raise DraftUnavailable("it has masked values")
             plugin_calls.record_draft(self._ti, self._round, content)
         except Exception as error:
-            self._runner.log.warning(
+            self._session.log.warning(
                 "The draft of round %d is not kept, because %s. A retry generates it again.",
                 self._round,
                 _explain_error(error),
             )
             if isinstance(error, DraftUnavailable) and error.advice:
-                self._runner.log.warning("%s", error.advice)
+                self._session.log.warning("%s", error.advice)
 
     def _fetch_stored_drafts(self) -> plugin_calls.StoredDrafts:
         if self._stored is None:
-            self._stored = plugin_calls.fetch_drafts(self._ti, self._runner.arguments.retries, self._round)
+            self._stored = plugin_calls.fetch_drafts(self._ti, self._session.arguments.retries, self._round)
         if self._stored is None:
             raise DraftUnavailable("the API server has no Handoff plugin")
         return self._stored

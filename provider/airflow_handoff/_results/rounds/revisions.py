@@ -7,12 +7,14 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, cast
 
+from airflow.sdk.timezone import utcnow
 from msgspec.structs import replace
 
-from airflow_handoff._request import opening
+from airflow_handoff._request import opening, questions
+from airflow_handoff._request.content import Content, QuestionChange
+from airflow_handoff._request.files import uploads
 from airflow_handoff._request.function_arguments import bind_arguments
 from airflow_handoff._request.revise_call import call_revise, takes_review
-from airflow_handoff._request.runner import QuestionChange, RequestRunner
 from airflow_handoff._results.encoding import prepare_for_xcom
 from airflow_handoff._results.held import HeldResult
 from airflow_handoff._results.keys import restore_key_order
@@ -20,14 +22,14 @@ from airflow_handoff._results.rounds.drafts import Draft, DraftUnavailable, Roun
 from airflow_handoff._schema import keys
 from airflow_handoff.compat import secrets
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.hitl import digest, transitions
+from airflow_handoff.hitl import digest, timeouts, transitions
 from airflow_handoff.hitl.masking import build_form_masker
 from airflow_handoff.hitl.presentation.result import get_description
 from airflow_handoff.hitl.question import REJECT, Question
 from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.rounds import Review, list_comments
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.verdict import Revised
+from airflow_handoff.hitl.verdict import Revised, apply_decision
 
 Fields = Mapping[str, Any]
 #: The draft no longer fits the Dag. After any other error, such as a resolver's, the next retry can use it.
@@ -40,10 +42,10 @@ class _StoredChange:
 
     fields: Fields
 
-    def said(self) -> dict[str, Any]:
+    def get_given_fields(self) -> dict[str, Any]:
         return dict(self.fields)
 
-    def changing(self, asked: Question) -> Question:
+    def apply_to(self, asked: Question) -> Question:
         changes = {name: self.fields[name] for name in ("subject", "body") if name in self.fields}
         if "form" in self.fields:  # Only an empty form is stored.
             changes["form"] = {}
@@ -53,8 +55,9 @@ class _StoredChange:
 class Reviser:
     """Starts the next round of an approval that has no result."""
 
-    def __init__(self, runner: RequestRunner) -> None:
-        self._runner = runner
+    def __init__(self, content: Content) -> None:
+        self._content = content
+        self._session = content.session
 
     def start_next_round(self, state: RequestState, verdict: Revised) -> RequestState:
         """Return the request with the next draft.
@@ -62,11 +65,12 @@ class Reviser:
         :param state: The request before the deciding rejection.
         :raises ResultChanged: If ``revise`` would get another result than the one that was shown.
         """
-        runner = self._runner
+        session = self._session
+        session.log.info("Changes were requested. Starting round %d.", state.round + 1)
         edits = {name: new_value for name, (_, new_value) in verdict.vote.changed.items()}
         key = digest.hash_value([state.round, state.digest, verdict.vote.comment, edits])
         review = None
-        if takes_review(runner.policy.callables["revise"]):
+        if takes_review(session.policy.callables["revise"]):
             result, edits = self._apply_valid_edits(state, edits)
             if state.result is not None:
                 restore_key_order(result, state.result)
@@ -81,43 +85,73 @@ class Reviser:
         def show_draft(draft: Draft) -> RequestState:
             fields = draft.load_fields()
             revision = Question(**fields) if draft.is_complete else self._build_change(fields)
-            return runner.start_round(state, verdict, revision)
+            return self._start_round(state, verdict, revision)
 
-        drafts = RoundDrafts(runner, state.round + 1)
-        has_run_before = state.try_number > 1 or bool(runner.past_events)
+        drafts = RoundDrafts(session, state.round + 1)
+        has_run_before = state.try_number > 1 or bool(session.past_events)
         if has_run_before:
             restored = self._restore_matching_draft(drafts, key, show_draft, state)
             if restored is not None:
                 return restored
         revision = self._call_revise(state, verdict.vote.comment, review)
-        next_round = runner.start_round(state, verdict, revision)
+        next_round = self._start_round(state, verdict, revision)
         if isinstance(revision, QuestionChange):
-            self._warn_about_replaced_files(revision.said())
-            drafts.keep_draft(next_round, self._replace_cursors(revision.said()), key)
+            self._warn_about_replaced_files(revision.get_given_fields())
+            drafts.keep_draft(next_round, self._replace_cursors(revision.get_given_fields()), key)
         else:
             fields = cast("Question", revision).model_dump(exclude={"assigned_users"})
             drafts.keep_draft(next_round, fields, key, is_complete=True)
         return next_round
 
+    def _start_round(self, state: RequestState, verdict: Revised, revision: object) -> RequestState:
+        """Return the state that asks about what ``revise`` has returned.
+
+        :raises InvalidQuestion: If that is an invalid question.
+        """
+        rejected = state
+        if state.result is not None and state.result.is_outdated:  # A retry has recovered a correction.
+            rejected = self._content.apply_corrections(state, get_default_values(state.question.form))
+        state = transitions.record_rejected_draft(state, timeouts.list_draft_digests(rejected))
+        revised_fields = revision.get_given_fields() if isinstance(revision, QuestionChange) else {}
+        if "attachments" in revised_fields:
+            attachments = uploads.store_attachments(
+                self._session.context["ti"], revised_fields["attachments"]
+            )
+            state = transitions.replace_attachments(state, attachments)
+        revised_state = self._content.apply_revision(state, revision)
+        new_question = revised_state.question
+        options = state.question.options
+        users = state.question.assigned_users
+        if new_question.options != options or new_question.multiple:
+            raise InvalidQuestion(f'"revise" must not change the options {list(options)!r}.')
+        question = new_question.model_copy(update={"assigned_users": users})
+        if problems := questions.find_question_problems(question):
+            raise InvalidQuestion(" ".join(problems))
+        state = apply_decision(state, replace(verdict, question=question), utcnow())
+        state = opening.record_masked_values(state, question)
+        if revised_state.held is not None:
+            state = transitions.adopt_revised_result(state, revised_state, question)
+        return transitions.set_deadline(state, self._session.arguments.compute_deadline())
+
     def _call_revise(self, state: RequestState, comment: str | None, review: Review | None) -> object:
-        runner = self._runner
-        task: Any = runner.task
+        session = self._session
+        task: Any = session.task
         task._expose_question(state)
         masked_body = task.body
         task.body = state.real_question.body
         try:
-            return call_revise(runner.policy.callables["revise"], runner.context, comment, review)
+            return call_revise(session.policy.callables["revise"], session.context, comment, review)
         finally:  # Callbacks and listeners read the attribute too.
             task.body = masked_body
 
     def _warn_about_replaced_files(self, fields: Fields) -> None:
         """Log the task's own attachments that a draft hides, because they are usually its source."""
-        own_files = self._runner.arguments.attachments
+        own_files = self._session.arguments.attachments
         new_files = fields.get("attachments")
         if not new_files or not isinstance(own_files, Mapping):
             return
         if lost_names := [name for name in own_files if name not in new_files]:
-            self._runner.log.warning(
+            self._session.log.warning(
                 "Reviewers do not see %s, because the attachments of a Question replace those of its task.",
                 ", ".join(map(repr, lost_names)),
             )
@@ -154,7 +188,7 @@ class Reviser:
         except _DRAFT_ERRORS as error:
             drafts.log_lost_draft(error)
             return None
-        self._runner.log.info("Restored the draft of round %d from try %d.", state.round, draft.try_number)
+        self._session.log.info("Restored the draft of round %d from try %d.", state.round, draft.try_number)
         return state
 
     def _apply_valid_edits(self, state: RequestState, edits: dict[str, Any]) -> tuple[Any, dict[str, Any]]:
@@ -188,8 +222,10 @@ class ResultReviser(Reviser):
     :param change_class: The ``Question`` of the decorators, which is in a higher layer.
     """
 
-    def __init__(self, held_result: HeldResult, change_class: Callable[..., QuestionChange]) -> None:
-        super().__init__(held_result.runner)
+    def __init__(
+        self, content: Content, held_result: HeldResult, change_class: Callable[..., QuestionChange]
+    ) -> None:
+        super().__init__(content)
         self._held_result = held_result
         self._change_class = change_class
 
@@ -200,7 +236,7 @@ class ResultReviser(Reviser):
 
         A stored one is used only if a user has rejected or corrected it.
         """
-        drafts = RoundDrafts(self._runner, round_number=1)
+        drafts = RoundDrafts(self._session, round_number=1)
         if draft := self._find_reviewed_draft(drafts):
             restored = self._restore_draft(drafts, draft, lambda draft: build_state(draft.load_fields()))
             if restored is not None:
@@ -215,7 +251,7 @@ class ResultReviser(Reviser):
 
     def _find_reviewed_draft(self, drafts: RoundDrafts) -> Draft | None:
         """Return the latest first draft that a user has rejected or corrected."""
-        events = [event for event in self._runner.past_events if not event.is_cleared]
+        events = [event for event in self._session.past_events if not event.is_cleared]
         # A correction changes the digest, so the answers after it are matched by their try.
         reviewed_tries = {
             event.try_number
@@ -246,11 +282,11 @@ class ResultReviser(Reviser):
         revision = super()._call_revise(state, comment, review)
         if not isinstance(revision, QuestionChange):
             return revision
-        fields = revision.said()
+        fields = revision.get_given_fields()
         if "body" in fields or "result" not in fields:
             return revision
         body = self._find_own_body(state)
-        if body is None or body == self._runner.arguments.body:  # The decorator's body is the default.
+        if body is None or body == self._session.arguments.body:  # The decorator's body is the default.
             return revision
         return self._build_change({**fields, "body": body})
 
@@ -275,7 +311,7 @@ class ResultReviser(Reviser):
             try:
                 self._held_result.compute_result(state, {**valid_edits, name: value})
             except ValueError:
-                self._runner.log.warning("revise does not get the edit of %r, because it is invalid.", name)
+                self._session.log.warning("revise does not get the edit of %r, because it is invalid.", name)
             else:
                 valid_edits[name] = value
         return self._held_result.compute_result(state, valid_edits), valid_edits
@@ -284,7 +320,7 @@ class ResultReviser(Reviser):
         self._held_result.record_round(state, edits)
 
     def _bind_arguments(self) -> Fields:
-        return bind_arguments(self._runner.task, self._runner.context)
+        return bind_arguments(self._session.task, self._session.context)
 
     def _build_change(self, fields: Fields) -> QuestionChange:
         return self._change_class(**fields)
@@ -298,8 +334,8 @@ class ResultReviser(Reviser):
 
     @contextlib.contextmanager
     def _undo_on_error(self, rejected: RequestState | None) -> Iterator[None]:
-        runner = self._runner
-        extra_kwargs = runner.extra_kwargs
+        session = self._session
+        extra_kwargs = dict(session.extra_kwargs)
         read_xcom = self._held_result.read_stored_result
         stored_values = {  # Airflow 3.1 logs a warning for a missing XCom.
             keys.XCom.PENDING_RESULT: read_xcom() if rejected else None,
@@ -308,9 +344,9 @@ class ResultReviser(Reviser):
         try:
             yield
         except _DRAFT_ERRORS:
-            runner.extra_kwargs = extra_kwargs
+            session.extra_kwargs = extra_kwargs
             for key, value in stored_values.items():
-                runner.context["ti"].xcom_push(key=key, value=prepare_for_xcom(value))
+                session.context["ti"].xcom_push(key=key, value=prepare_for_xcom(value))
             raise
 
 
