@@ -20,8 +20,7 @@ from tests.model.generated.history import History
 from tests.model.generated.plans import CALLBACK, TRIGGER_RULES
 from tests.standard_provider import needs_current_standard_provider
 
-from airflow_handoff._checks.dag import CheckedDag
-from airflow_handoff._checks.prediction import ANY_ANSWER
+from airflow_handoff._checks.prediction import ANY_ANSWER, CheckedDag
 from airflow_handoff._checks.tasks import is_request
 from airflow_handoff.operators import hitl
 from airflow_handoff.operators.summary import ApprovalSummaryOperator

@@ -18,8 +18,8 @@ from airflow.sdk.definitions._internal.contextmanager import DagContext
 from dev.payments import Payments, pay
 from tests.standard_provider import needs_current_standard_provider
 
-from airflow_handoff._checks.dag import CheckedDag
 from airflow_handoff._checks.explanation import format_explanation
+from airflow_handoff._checks.prediction import CheckedDag
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.operators import hitl
 

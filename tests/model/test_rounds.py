@@ -20,7 +20,7 @@ from airflow_handoff._results.rounds.drafts import Draft
 from airflow_handoff._store import audit_log, records
 from airflow_handoff.decorators import Question
 from airflow_handoff.notifications.smtp import RequestMail
-from airflow_handoff.server.services.tasks import drafts
+from airflow_handoff.server.middleware import worker_calls
 
 
 class Rounds(Review):
@@ -202,7 +202,7 @@ def test_a_draft_that_is_not_kept_is_generated_again(airflow, monkeypatch, confi
         "a new form": lambda text: Question(result=text, form={"urgent": False}),
     }
     if reason == "too large":
-        monkeypatch.setattr(drafts, "_MAX_BYTES", 10)
+        monkeypatch.setattr(worker_calls, "_MAX_DRAFT_BYTES", 10)
     elif reason == "no Fernet key":
         configure("audit_snapshots", "False")
         monkeypatch.setattr(audit_log, "get_fernet", lambda: SimpleNamespace(is_encrypted=False))
@@ -242,7 +242,7 @@ def test_no_draft_is_stored_without_a_fernet_key_and_snapshots(airflow, monkeypa
     run = Rounds(airflow)
     assert "not kept, because Airflow has no Fernet key" in "".join(capfd.readouterr())
     # The API server does not rely on the worker's check.
-    drafts.store_draft(records.read_request(run.dag_id, "R", "review", -1), 1, "Draft 1")
+    worker_calls.store_draft(records.read_request(run.dag_id, "R", "review", -1), 1, "Draft 1")
     assert not has_stored_draft(run)
 
 

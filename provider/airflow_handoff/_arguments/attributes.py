@@ -4,16 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from airflow.sdk import BaseOperator, XComArg
 
-from airflow_handoff._arguments.execution import Execution
 from airflow_handoff._request import policy as policies
 from airflow_handoff.compat.structure import ParamsDict, is_being_configured
 from airflow_handoff.hitl.policy_fields import COMMENT_MODES, FIELDS, ApprovalPolicy, CommentMode
 from airflow_handoff.hitl.question_parts import FormField
 
+if TYPE_CHECKING:
+    from airflow_handoff._request.definition import RequestArguments
+    from airflow_handoff.hitl.state import RequestState
 #: The fields that the template field ``policy`` has as plain mappings instead of Handoff's classes.
 _CONVERTED_FIELDS = ("groups", "escalation")
 _MISSING = object()
@@ -175,6 +177,33 @@ def pass_attachments(task: BaseHITLOperator, attachments: object, default_args: 
     if attachments is not None and not is_for_another_operator:
         task.attachments = attachments
         task._has_attachments = True
+
+
+@dataclass(frozen=True, kw_only=True)
+class Execution:
+    """The state that cannot be passed as arguments, because subclasses override the standard signatures.
+
+    :param empty_arguments: The restrictions that have rendered as ``None`` or are undefined.
+    :param constructed_users: For an instance of a mapped task, its lists of users before they were rendered.
+    :param enforced_arguments: The rendered values from ``set_argument``.
+    :param min_approvals: A cluster policy's quorum, if a mapped subclass keeps one that may be higher.
+    :param resumed_state: The state from the resume kwargs, or that of a recovered answer.
+    :param replayed_arguments: The arguments of the runner that has recovered that answer, or seen a timer.
+    :param skips_tasks: Whether a decision skips tasks. It does not if a subclass bypasses
+        ``execute_complete`` of the approval or branch class, as with the standard operators.
+    :param is_resumed: Whether the task has waited before, possibly as the standard provider's operator.
+    :param records: The XComs about the decision, if any, which are pushed with the keys of the result.
+    """
+
+    empty_arguments: frozenset[str] = frozenset()
+    constructed_users: Mapping[str, object] | None = None
+    enforced_arguments: Mapping[str, object] | None = None
+    min_approvals: int | None = None
+    resumed_state: RequestState | None = None
+    replayed_arguments: RequestArguments | None = None
+    skips_tasks: bool = False
+    is_resumed: bool = False
+    records: Mapping[str, object] = field(default_factory=dict)
 
 
 class BaseHITLOperator(BaseOperator):

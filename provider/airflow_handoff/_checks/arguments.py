@@ -13,8 +13,8 @@ from airflow_handoff._checks.tasks import (
     RequestTask,
     is_request,
     is_uncalled_task,
+    predict_timeout_action,
 )
-from airflow_handoff._checks.timeouts import predict_timeout_action
 from airflow_handoff._request import conditions
 from airflow_handoff._request.parsing.arguments import is_literal
 from airflow_handoff.compat.structure import MappedOperator
@@ -23,7 +23,7 @@ from airflow_handoff.hitl.policy_fields import APPROVAL_ONLY
 from airflow_handoff.hitl.question import APPROVE
 
 if TYPE_CHECKING:
-    from airflow_handoff._checks.dag import CheckedDag
+    from airflow_handoff._checks.prediction import CheckedDag
 
 #: The values with which these arguments change nothing.
 _NEUTRAL_VALUES = {

@@ -17,7 +17,7 @@ from airflow_handoff._request.parsing import dagwarnings
 from airflow_handoff.findings import is_finding_ignored
 
 if TYPE_CHECKING:
-    from airflow_handoff._checks.dag import CheckedDag
+    from airflow_handoff._checks.prediction import CheckedDag
     from airflow_handoff.compat.structure import Operator
 
 log = logging.getLogger(__name__)

@@ -8,8 +8,13 @@ from typing import TYPE_CHECKING, Any
 from airflow_handoff._checks.approvers import UNKNOWN, describe_approvers
 from airflow_handoff._checks.code import summarize_code
 from airflow_handoff._checks.prediction import Prediction
-from airflow_handoff._checks.tasks import RequestTask, is_request
-from airflow_handoff._checks.timeouts import has_deadline, is_cut_short_by_run, read_duration
+from airflow_handoff._checks.tasks import (
+    RequestTask,
+    has_deadline,
+    is_cut_short_by_run,
+    is_request,
+    read_duration,
+)
 from airflow_handoff._request import conditions
 from airflow_handoff._request.parsing import arguments
 from airflow_handoff._utils.text import abbreviate_names

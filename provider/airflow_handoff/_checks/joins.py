@@ -12,7 +12,7 @@ from airflow_handoff._checks.tasks import Problems
 from airflow_handoff.hitl.question import REJECT
 
 if TYPE_CHECKING:
-    from airflow_handoff._checks.dag import CheckedDag
+    from airflow_handoff._checks.prediction import CheckedDag
     from airflow_handoff.hitl.guards.consequences import OpenRequest
     from airflow_handoff.hitl.guards.evidence import InstanceDecision
     from airflow_handoff.hitl.guards.graph import Node

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
-from airflow_handoff._checks.tasks import RequestTask
-from airflow_handoff._checks.timeouts import predict_timeout_action
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from airflow_handoff._checks import tasks
+from airflow_handoff._checks.structure import build_graph
+from airflow_handoff._checks.tasks import RequestTask, predict_timeout_action
 from airflow_handoff._request.downstream.expansion import build_index_matcher
 from airflow_handoff._request.parsing.arguments import is_literal, to_string_list
 from airflow_handoff.hitl.guards import forecast
@@ -13,6 +17,11 @@ from airflow_handoff.hitl.guards.graph import Graph
 from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.timeouts import TimeoutAction
 
+if TYPE_CHECKING:
+    from airflow.sdk import DAG
+
+    from airflow_handoff._airflow.dagfiles import KeyChain
+    from airflow_handoff.hitl.guards.graph import Graph
 #: Stands for all options of a request that only collects an answer, or whose options are computed.
 ANY_ANSWER = "Any answer"
 
@@ -69,3 +78,20 @@ class Prediction:
         if action.options and ANY_ANSWER in self.options:
             return self.options[ANY_ANSWER]
         return self._follow_decision(None)
+
+
+class CheckedDag:
+    """A Dag with its requests, and what each of their answers does."""
+
+    def __init__(self, dag: DAG, key_chains: Sequence[KeyChain] = ()) -> None:
+        self.tasks = dag.tasks
+        self.tasks_by_id = dag.task_dict
+        self.key_chains = [chain for chain in key_chains if chain.task.get_dag() is dag]
+        self.requests = list(filter(None, map(tasks.read_request, self.tasks)))
+        #: Each task with each value that it takes.
+        self.inputs = [(task, value) for task in self.tasks for value in tasks.list_inputs(task)]
+        self.predictions: list[Prediction] = []
+        self.graph: Graph | None = None
+        if questions := [request for request in self.requests if request.kind != "callback"]:
+            self.graph = build_graph(dag, self.requests)
+            self.predictions = [Prediction(self.graph, request) for request in questions]

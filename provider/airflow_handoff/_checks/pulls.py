@@ -11,7 +11,7 @@ from airflow_handoff._utils.suggestions import format_suggestion
 from airflow_handoff.hitl.policy_fields import FIELDS
 
 if TYPE_CHECKING:
-    from airflow_handoff._checks.dag import CheckedDag
+    from airflow_handoff._checks.prediction import CheckedDag
     from airflow_handoff.compat.structure import Operator
 
 

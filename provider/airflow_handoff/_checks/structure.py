@@ -14,8 +14,7 @@ import msgspec
 from airflow.sdk import TaskGroup, XComArg
 
 from airflow_handoff._arguments import effective, record
-from airflow_handoff._checks.tasks import RequestTask
-from airflow_handoff._checks.timeouts import predict_timeout_action
+from airflow_handoff._checks.tasks import RequestTask, predict_timeout_action
 from airflow_handoff._request.parsing.arguments import is_literal
 from airflow_handoff.compat.structure import MappedOperator, is_loop, is_mapped_group, list_expand_inputs
 from airflow_handoff.hitl import task_rules

@@ -20,7 +20,7 @@ from airflow_handoff.hitl.policy_fields import CONTINUE
 from airflow_handoff.hitl.question import REJECT
 
 if TYPE_CHECKING:
-    from airflow_handoff._checks.dag import CheckedDag
+    from airflow_handoff._checks.prediction import CheckedDag
     from airflow_handoff.compat.structure import Operator
 
 _REFUSALS = frozenset({"reject", "rejected", "no", "deny", "decline", "cancel", "abort", "stop"})

@@ -10,9 +10,8 @@ from typing import Any
 
 from airflow_handoff._kinds.content import PlainContent
 from airflow_handoff._request.approvers.assignees import parse_users
-from airflow_handoff._request.content import Step
+from airflow_handoff._request.content import Effect, Step
 from airflow_handoff._request.early_callbacks import EarlyCallbacks
-from airflow_handoff._request.effect import Effect
 from airflow_handoff._request.errors import HumanRejected
 from airflow_handoff._request.outcomes import DecidedRequest
 from airflow_handoff._request.parsing import arguments

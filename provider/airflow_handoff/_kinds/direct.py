@@ -7,7 +7,7 @@ from typing import Any
 
 from airflow_handoff._arguments import forms
 from airflow_handoff._request.approvers.assignees import parse_users
-from airflow_handoff._request.effect import Effect
+from airflow_handoff._request.content import Effect
 from airflow_handoff._request.parsing import arguments
 from airflow_handoff.hitl.events import extract_answer
 from airflow_handoff.hitl.question import Question

@@ -9,9 +9,8 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._arguments.effective import get_argument
-from airflow_handoff._kinds import branches
 from airflow_handoff._outputs import outputs
-from airflow_handoff._request.effect import Effect
+from airflow_handoff._request.content import Effect
 from airflow_handoff._request.errors import HumanRejected
 from airflow_handoff._request.parsing import dagchecks
 from airflow_handoff.compat.errors import DownstreamTasksSkipped
@@ -129,7 +128,7 @@ class BranchEffect(RoutingEffect):
 
     def check_question(self, question: Question) -> None:
         """Raise unless each option matches a downstream task."""
-        branches.resolve_targets(self.task, question.options, self.task.options_mapping)
+        dagchecks.resolve_targets(self.task, question.options, self.task.options_mapping)
 
     def determine_outcome(self, state: RequestState, answer: Answer) -> tuple[str, str | None]:
         """Return ``branched``."""
@@ -139,7 +138,7 @@ class BranchEffect(RoutingEffect):
         from airflow_handoff._request.downstream import skipping
 
         task = self.task
-        targets = branches.resolve_targets(task, answer.chosen_options, task.options_mapping)
+        targets = dagchecks.resolve_targets(task, answer.chosen_options, task.options_mapping)
         chosen = [name for names in targets.values() for name in names]
         task.hitl_summary_extra["branches_to_execute"] = chosen
         if self.skips_tasks and not self.has_own_skipping:

@@ -14,11 +14,10 @@ from airflow_handoff._arguments import computed_users, enforcement
 from airflow_handoff._kinds.computed import UNSET, Computed, Question
 from airflow_handoff._kinds.content import PlainContent
 from airflow_handoff._request.content import AskAgain, build_revised_question
-from airflow_handoff._request.coroutines import await_result
-from airflow_handoff._request.function_arguments import select_context_values
+from airflow_handoff._request.functions import await_result, select_context_values
 from airflow_handoff._request.parsing import arguments
 from airflow_handoff._request.session import RequestSession
-from airflow_handoff._results import hints, unions
+from airflow_handoff._results import hints, shapes
 from airflow_handoff._results.forms import form_secrets
 from airflow_handoff._results.forms.form_models import FilledForm
 from airflow_handoff._results.forms.prefilled import FormModel, list_prefilled_fields
@@ -245,7 +244,7 @@ class ResultRequest(FunctionRequest):
         overrides = {name: value for name, value in question_fields.items() if name != "before"}
         if self.options.edit or stored_proposal.proposal.table:
             overrides["form"] = _build_review_form(self.session, question_fields, stored_proposal)
-        if body is None and unions.is_result_missing(result, hint):
+        if body is None and shapes.is_result_missing(result, hint):
             overrides["body"] = _NO_RESULT_BODY
         shown_result = stored_proposal.shown_result
         is_text = isinstance(result, str)

@@ -27,16 +27,13 @@ from airflow_handoff._results import hints
 from airflow_handoff._results.forms import form_secrets
 from airflow_handoff._results.forms.form_models import FilledForm
 from airflow_handoff._results.forms.prefilled import FormModel, list_prefilled_fields
-from airflow_handoff._results.once.once_secrets import mask_recorded_secrets, record_secrets
-from airflow_handoff._results.once.once_types import restore_types
-from airflow_handoff._results.once.once_values import compute_result
+from airflow_handoff._results.once import compute_result, mask_recorded_secrets, record_secrets, restore_types
 from airflow_handoff.compat.errors import AirflowFailException
 from airflow_handoff.compat.secrets import redact_in_task
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import replay
 from airflow_handoff.hitl.question import Answer, Respondent
-from airflow_handoff.hitl.recovered_calls import EqualCallsMoved
-from airflow_handoff.hitl.recovery import Call
+from airflow_handoff.hitl.recovery import Call, EqualCallsMoved
 from airflow_handoff.hitl.replay import Progress, QuestionRecord
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import Refused

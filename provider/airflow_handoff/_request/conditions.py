@@ -7,7 +7,7 @@ import logging
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Literal
 
-from airflow_handoff._request.coroutines import await_result
+from airflow_handoff._request.functions import await_result, can_bind
 from airflow_handoff.exceptions import InvalidQuestion
 
 if TYPE_CHECKING:
@@ -95,18 +95,6 @@ def describe_parameters(function: Callable[..., object]) -> str:
         return str(inspect.signature(function))
     except ValueError:
         return "unknown parameters"
-
-
-def can_bind(function: Callable[..., object], *args: object, **kwargs: object) -> bool:
-    """Return whether *function* can be called with these arguments."""
-    try:
-        # A decorator may supply some of the arguments of the function that it wraps.
-        inspect.signature(function, follow_wrapped=False).bind(*args, **kwargs)
-    except TypeError:
-        return False
-    except ValueError:  # Some built-in functions have no signature.
-        return True
-    return True
 
 
 def parse_condition(value: object) -> bool:

@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import json
 import logging
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from airflow.sdk.timezone import utcnow
 
-from airflow_handoff._request import conditions, questions
+from airflow_handoff._request import conditions
 from airflow_handoff._request.approvers import assignees
+from airflow_handoff._request.approvers.assignees import parse_users
 from airflow_handoff._request.definition import RequestArguments
 from airflow_handoff._request.files import uploads
 from airflow_handoff._request.parsing import arguments
+from airflow_handoff._request.parsing.arguments import deduplicate_options, describe_list_error, flatten_list
 from airflow_handoff._schema.formats import MASKED_FORM
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.params import list_inherited_params
@@ -20,6 +23,14 @@ from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.policy_fields import ANYONE, USER_LISTS
 from airflow_handoff.hitl.question import Question
+from airflow_handoff.hitl.question_parts import (
+    MAX_BODY_CHARS,
+    FormField,
+    find_default_problems,
+    find_form_problems,
+    find_json_problems,
+    find_option_problems,
+)
 from airflow_handoff.hitl.respondent import Respondent
 from airflow_handoff.hitl.state import RequestState
 
@@ -55,7 +66,7 @@ def create_state(request_args: RequestArguments, context: Context, *, is_new_req
     defaults = None
     if request_args.defaults is not None:
         defaults = tuple(arguments.to_string_list(request_args.defaults)) or None
-    question = questions.build_question(
+    question = build_question(
         subject=request_args.subject,
         body=request_args.body,
         options=request_args.options,
@@ -198,3 +209,52 @@ def warn_without_start_check(context: Context, checks_starts: bool) -> None:
             "past this request by marking the next task as successful. Install Handoff on that server, start "
             "it with `--apps all`, and leave [handoff] start_check on."
         )
+
+
+def build_question(
+    *,
+    subject: object,
+    body: object,
+    options: Any,
+    defaults: Sequence[str] | None,
+    multiple: bool,
+    form: Mapping[str, FormField],
+    assigned_users: Any,
+) -> Question:
+    """Build the question from rendered arguments.
+
+    :raises InvalidQuestion: If the arguments are invalid.
+    """
+    if isinstance(options, (str, Mapping)) or not isinstance(options, Iterable):
+        raise InvalidQuestion(describe_list_error("options", options))
+    option_names = deduplicate_options(flatten_list(options))
+    problems = find_option_problems(option_names)
+    if defaults is not None:
+        problems += find_default_problems(defaults, option_names, multiple)
+    if subject is None:
+        problems.append('"subject" is required.')
+    if problems:
+        raise InvalidQuestion(" ".join(problems))
+    new_question = Question(
+        subject=str(subject),
+        body=None if body is None else str(body),
+        options=tuple(option_names),
+        multiple=multiple,
+        form=dict(form),
+        assigned_users=parse_users(assigned_users) if assigned_users else (),
+    )
+    if problems := find_question_problems(new_question):
+        raise InvalidQuestion(" ".join(problems))
+    return new_question
+
+
+def find_question_problems(question: Question) -> list[str]:
+    """Return the reasons why a question cannot be stored or displayed."""
+    values = question.model_dump(exclude={"form"})
+    problems = [f'"{name}" {problem}.' for name in values for problem in find_json_problems(values[name])]
+    if (length := len(question.body or "")) > MAX_BODY_CHARS:
+        problems.append(
+            f'"body" has {length:,} characters, but the page can display only {MAX_BODY_CHARS:,}. Shorten it '
+            "and link to the rest, so that approvers see everything they approve."
+        )
+    return [*problems, *find_form_problems(question.form)]

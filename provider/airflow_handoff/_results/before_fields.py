@@ -10,8 +10,7 @@ from typing import Any
 from pydantic import BaseModel, PydanticUserError
 
 from airflow_handoff._results import display, keys
-from airflow_handoff._results.sets import sort_sets
-from airflow_handoff._results.values import to_jsonable
+from airflow_handoff._results.values import sort_sets, to_jsonable
 from airflow_handoff._schema.formats import FIELD_COMPARISON
 from airflow_handoff.compat import secrets
 from airflow_handoff.hitl import digest

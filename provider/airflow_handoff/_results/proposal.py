@@ -10,7 +10,7 @@ from typing import Any
 
 from airflow.sdk import Param
 
-from airflow_handoff._results import corrections, display, keys, masking, transport, unions
+from airflow_handoff._results import corrections, display, keys, masking, shapes, transport
 from airflow_handoff._results.before_fields import BeforeFields, has_fields
 from airflow_handoff._results.options import Names, ResultOptions, list_names
 from airflow_handoff._results.tables import overflow, queries, table
@@ -57,8 +57,8 @@ class Proposal:
         """
         result = queries.convert_driver_rows(result, RESULT_LABEL)
         before = queries.convert_driver_rows(before, BEFORE_LABEL)
-        options = unions.narrow_options(options, result)
-        if unions.is_result_missing(result, options.hint):
+        options = shapes.narrow_options(options, result)
+        if shapes.is_result_missing(result, options.hint):
             before = None
         try:
             return _ProposalBuilder(body, options).build_proposal(result, before)

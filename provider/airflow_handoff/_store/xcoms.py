@@ -1,17 +1,20 @@
-"""Read XComs from the database without deserializing them."""
+"""Read and write XComs and the task state store in the database, without Airflow's serializers."""
 
 from __future__ import annotations
 
 import contextlib
 import json
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
+from airflow.models.dagrun import DagRun
 from airflow.models.taskinstance import TaskInstance as TI
 from airflow.models.xcom import XComModel
-from sqlalchemy import Text, cast, func, select, tuple_
+from airflow.utils.session import create_session
+from sqlalchemy import Text, cast, delete, func, select, tuple_
 
+from airflow_handoff._schema import keys
 from airflow_handoff._store.records import (
     RequestRecord,
     TaskKey,
@@ -19,7 +22,7 @@ from airflow_handoff._store.records import (
     build_map_index_column,
 )
 from airflow_handoff._store.sql import fetch_rows, fetch_scalar, open_read_session, sort_query
-from airflow_handoff.compat.versions import HAS_REGIONS
+from airflow_handoff.compat.versions import HAS_REGIONS, HAS_TASK_STATE_STORE
 
 if TYPE_CHECKING:
     from airflow_handoff._store.sql import AnySelect
@@ -136,3 +139,37 @@ def measure_xcom_chars(dag_id: str, run_id: str, key: str, task_ids: Sequence[st
     )
     with open_read_session() as session:
         return int(session.scalar(query) or 0)
+
+
+def store_xcoms(record: RequestRecord, values: Mapping[str, Any]) -> None:
+    """Add or replace XComs, whose values are already serialized."""
+    model: Any = XComModel
+    with create_session(scoped=False) as session:
+        if HAS_REGIONS:
+            owner = UUID(record.ti_id)
+            for key, value in values.items():
+                model.set_for_attempt(
+                    task_instance_id=owner, key=key, value=value, serialize=False, session=session
+                )
+            return
+        run = {"dag_id": record.dag_id, "run_id": record.run_id}
+        dag_run_id = session.scalar(select(DagRun.id).filter_by(**run))
+        task = {**run, "dag_run_id": dag_run_id, "task_id": record.task_id, "map_index": record.map_index}
+        replaced = delete(model).filter_by(**task).where(model.key.in_(values))
+        session.execute(replaced.execution_options(synchronize_session=False))
+        session.add_all(model(**task, key=key, value=value) for key, value in values.items())
+
+
+def may_have_once_results(dag_id: str, run_id: str, task_id: str) -> bool:
+    """Return whether an instance of a task has a ``once()`` result, or could be storing one right now."""
+    if not HAS_TASK_STATE_STORE:
+        return False
+    from airflow.models.task_state_store import TaskStateStoreModel
+
+    task = {"dag_id": dag_id, "run_id": run_id, "task_id": task_id}
+    # Check this first, because a task that stops running in between has stored its results.
+    asking = select(TI.id).filter_by(**task, custom_operator_name="@task.asking")
+    if fetch_rows(asking.where(TI.state.in_(("scheduled", "queued", "running"))).limit(1)):
+        return True
+    is_result = TaskStateStoreModel.key.startswith(keys.ONCE_RESULT, autoescape=True)
+    return bool(fetch_rows(select(TaskStateStoreModel.key).filter_by(**task).where(is_result).limit(1)))

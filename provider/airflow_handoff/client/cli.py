@@ -21,11 +21,9 @@ from airflow_handoff.client.errors import (
     RequestNotFound,
     ServerUnreachable,
 )
-from airflow_handoff.client.identity import extract_user_id
-from airflow_handoff.client.profile import resolve_connection
+from airflow_handoff.client.profile import extract_user_id, resolve_connection
 from airflow_handoff.client.reference import RequestRef
-from airflow_handoff.client.request import Request
-from airflow_handoff.client.watch import RequestTracker
+from airflow_handoff.client.request import Request, RequestTracker
 from airflow_handoff.hitl.fields import command_line, resolve_schema_type
 
 F = TypeVar("F", bound=Callable[..., Any])

@@ -34,9 +34,8 @@ from airflow_handoff.operators import pagelink
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
-    from airflow_handoff._request.content import Content
+    from airflow_handoff._request.content import Content, Effect
     from airflow_handoff._request.definition import RequestArguments
-    from airflow_handoff._request.effect import Effect
     from airflow_handoff._request.runner import RequestRunner
     from airflow_handoff._request.session import RequestSession
     from airflow_handoff.hitl.question import Answer
@@ -167,7 +166,7 @@ class RunningOperator(ParsedOperator):
         return PlainContent(session)
 
     def _create_effect(self, context: Context) -> Effect:
-        from airflow_handoff._request.effect import Effect
+        from airflow_handoff._request.content import Effect
 
         return Effect()
 

@@ -4,26 +4,25 @@ from __future__ import annotations
 
 import logging
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
 
 from airflow_handoff._airflow import dagfiles
 from airflow_handoff._checks.checks import CHECKS, DagFinding, check_dag
-from airflow_handoff._checks.dag import CheckedDag
 from airflow_handoff._checks.explanation import (
     explain_unguarded_input,
     format_explanation,
     serialize_explanation,
 )
+from airflow_handoff._checks.prediction import CheckedDag
 from airflow_handoff._utils.suggestions import format_suggestion
-from airflow_handoff._utils.text import format_count_with_noun
+from airflow_handoff._utils.text import abbreviate_names, format_count_with_noun
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.testing import missing_modules
-from airflow_handoff.testing.repeats import Occurrence, merge_repeats
 
 if TYPE_CHECKING:
     from airflow.sdk import DAG
@@ -31,6 +30,7 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 _DAG_ERROR = re.compile(r"Dag (\S+): (.*)", re.DOTALL)
+_WORD = re.compile(r"[^\W\d_]+|\d+")
 
 
 class FileError(msgspec.Struct, frozen=True):
@@ -173,3 +173,44 @@ def collect_findings(dag: DAG) -> list[DagFinding]:
 def _shorten_path(file: str | Path) -> str:
     path = Path(file)
     return str(path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path)
+
+
+class Occurrence(NamedTuple):
+    """A finding or an error.
+
+    :param dag_id: Empty if it is about a whole file.
+    :param mistake: The part of its *line* that does not say where it is.
+    """
+
+    dag_id: str
+    mistake: str
+    line: str
+
+
+def merge_repeats(occurrences: Iterable[Occurrence]) -> list[str]:
+    """Return one line for each mistake, with the number of other Dags that have it."""
+    groups: list[list[Occurrence]] = []
+    group_by_text: dict[str, list[Occurrence]] = {}
+    for occurrence in occurrences:
+        texts = (occurrence.mistake, _mask_dag_words(occurrence)) if occurrence.dag_id else ()
+        group = next((group_by_text[text] for text in texts if text in group_by_text), None)
+        if group is None or group[-1].dag_id == occurrence.dag_id:
+            group = []
+            groups.append(group)
+        group.append(occurrence)
+        group_by_text |= dict.fromkeys(texts, group)
+    return [first.line + _describe_others(others) for first, *others in groups]
+
+
+def _mask_dag_words(occurrence: Occurrence) -> str:
+    """Hide the words of the Dag's ID, because a factory often puts them in the IDs of its tasks too."""
+    words = set(_WORD.findall(occurrence.dag_id))
+    masked = _WORD.sub(lambda match: "*" if match[0] in words else match[0], occurrence.mistake)
+    return re.sub(r"\*([_-]?\*)+", "*", masked)
+
+
+def _describe_others(others: list[Occurrence]) -> str:
+    if not others:
+        return ""
+    names = abbreviate_names([other.dag_id for other in others], 3)
+    return f" The same in {format_count_with_noun(len(others), 'other Dag')}: {names}."

@@ -12,7 +12,7 @@ from tests.unit.guards.dags import ONE, ask, ask_each, each, parsed, step
 
 from airflow_handoff._airflow.dagfiles import record_key_chains
 from airflow_handoff._checks.checks import CHECKS, check_dag
-from airflow_handoff._checks.dag import CheckedDag
+from airflow_handoff._checks.prediction import CheckedDag
 from airflow_handoff.findings import ignore_findings
 from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.operators.hitl import (

@@ -6,8 +6,8 @@ import pytest
 from airflow.sdk import DAG
 from tests.unit.guards.dags import ask, step
 
-from airflow_handoff._checks.dag import CheckedDag
 from airflow_handoff._checks.joins import find_early_joins, find_joins_after_rejection
+from airflow_handoff._checks.prediction import CheckedDag
 
 
 def list_reported_joins(edges, **rules):

@@ -19,8 +19,7 @@ from tests.unit.spreadsheets import read_sheets
 
 from airflow_handoff.client import audit
 from airflow_handoff.client.client import HandoffClient
-from airflow_handoff.client.request import Request
-from airflow_handoff.client.watch import RequestTracker
+from airflow_handoff.client.request import Request, RequestTracker
 
 
 @pytest.mark.parametrize(

@@ -8,8 +8,13 @@ import httpx
 import pytest
 from tests.unit.client.commands import run
 
-from airflow_handoff.client.identity import extract_user_id
-from airflow_handoff.client.profile import Connection, get_profiles_path, resolve_connection, write_profile
+from airflow_handoff.client.profile import (
+    Connection,
+    extract_user_id,
+    get_profiles_path,
+    resolve_connection,
+    write_profile,
+)
 
 PENDING = "/handoff/v1/pending"
 EXPIRED = httpx.Response(403, json={"detail": "Forbidden"})

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from airflow_handoff.client.errors import InvalidUse
-from airflow_handoff.client.identity import extract_user_id
 from airflow_handoff.client.profile import (
     Connection,
+    extract_user_id,
     get_profiles_path,
     read_profiles,
     resolve_connection,

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 import pytest
 from msgspec.structs import replace
 
-from airflow_handoff._request.revise_call import call_revise, takes_review
+from airflow_handoff._request.functions import call_revise, takes_review
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.presentation import rounds
 from airflow_handoff.hitl.presentation.description import Circumstances, describe_request

@@ -11,6 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from airflow_handoff._request.approvers.assignees import parse_users
+from airflow_handoff._request.opening import build_question
 from airflow_handoff._request.parsing.arguments import (
     is_literal,
     parse_duration,
@@ -18,7 +19,6 @@ from airflow_handoff._request.parsing.arguments import (
     validate_approval_key,
 )
 from airflow_handoff._request.parsing.literals import check_literals
-from airflow_handoff._request.questions import build_question
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.question import Respondent
 

@@ -12,8 +12,8 @@ from pydantic import BaseModel, create_model
 
 from airflow_handoff._request.files import file_fields
 from airflow_handoff._request.parsing.arguments import build_form_fields
+from airflow_handoff._results import once
 from airflow_handoff._results.forms.modelform import convert_form_to_params
-from airflow_handoff._results.once import once_values
 from airflow_handoff._store import objects
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.files import FileUnreadable, UploadedFile
@@ -165,4 +165,4 @@ def test_once_returns_a_file_from_a_form_as_json():
         """Like the real class in a task, it has only been validated as part of a form."""
 
     form = create_model("Form", file=(Fresh, ...))(file=VALUE)
-    assert once_values.compute_result("keep", lambda: form.file).value == VALUE
+    assert once.compute_result("keep", lambda: form.file).value == VALUE

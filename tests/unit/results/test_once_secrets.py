@@ -7,7 +7,7 @@ import json
 import pytest
 
 from airflow_handoff._request.attempts.once import OnceResult
-from airflow_handoff._results.once.once_secrets import mask_recorded_secrets, record_secrets
+from airflow_handoff._results.once import mask_recorded_secrets, record_secrets
 from airflow_handoff.compat import secrets
 from airflow_handoff.compat.masking import MASK, Masker
 

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from pydantic import ValidationError
 
-from airflow_handoff._request.coroutines import await_result
+from airflow_handoff._request.functions import await_result
 from airflow_handoff.compat.errors import AirflowException
 from airflow_handoff.exceptions import HandoffError, InvalidQuestion
 from airflow_handoff.hitl.policy_fields import ANYONE, USER_LISTS

@@ -11,8 +11,7 @@ from airflow_handoff._request.content import Content
 from airflow_handoff._request.outcomes import DecidedRequest
 from airflow_handoff.hitl.past_events import PastEvent, parse_past_event
 from airflow_handoff.hitl.question import Answer
-from airflow_handoff.hitl.recovered_calls import select_replies
-from airflow_handoff.hitl.recovery import Call, assess_past_events
+from airflow_handoff.hitl.recovery import Call, assess_past_events, select_replies
 from airflow_handoff.hitl.replay import QuestionRecord
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import Accepted, validate_answer

@@ -11,8 +11,8 @@ from airflow.sdk.timezone import utcnow
 
 from airflow_handoff._airflow import metrics, plugin_calls
 from airflow_handoff._request import outcomes, telemetry
-from airflow_handoff._request.coroutines import await_result
 from airflow_handoff._request.definition import RequestArguments
+from airflow_handoff._request.functions import await_result
 from airflow_handoff.compat import standard
 from airflow_handoff.compat.suspension import (
     TimeLimitExceeded,

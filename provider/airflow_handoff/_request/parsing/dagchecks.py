@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from airflow.sdk import XComArg
 
+from airflow_handoff._request.parsing import arguments
 from airflow_handoff._request.parsing.arguments import is_literal
 from airflow_handoff.compat.structure import MappedOperator, list_expand_inputs
 from airflow_handoff.exceptions import InvalidQuestion
@@ -168,3 +169,35 @@ def list_skippable_tasks(task: Operator, *, all_levels: bool) -> list[Operator]:
         return []
     get_relatives = task.get_flat_relatives if all_levels else task.get_direct_relatives
     return [node for node in get_relatives(upstream=False) if not getattr(node, "is_teardown", False)]
+
+
+def check_options_mapping(options: Any, options_mapping: Any) -> None:
+    """Validate ``options_mapping``. Its keys are checked only if *options* is a literal.
+
+    :raises InvalidQuestion: If a key is not an option or a value is not a string.
+    """
+    if not isinstance(options_mapping, Mapping):
+        return
+    are_options_known = options is not None and arguments.is_literal(options)
+    if are_options_known and (unknown := sorted(set(options_mapping) - set(options))):
+        raise InvalidQuestion(f"`options_mapping` contains keys that are not in `options`: {unknown}")
+    invalid_entries = {key: value for key, value in options_mapping.items() if not isinstance(value, str)}
+    if invalid_entries:
+        raise InvalidQuestion(
+            f"`options_mapping` values must be strings (task_ids).\nInvalid entries: {invalid_entries}"
+        )
+
+
+def resolve_targets(
+    task: Operator, options: Iterable[str], options_mapping: Mapping[str, str]
+) -> dict[str, list[str]]:
+    """Return the IDs of the downstream tasks that *options* select, by the name of each task or group."""
+    return resolve_branch_targets(task, [options_mapping.get(name, name) for name in options])
+
+
+def check_instance_targets(task: Operator, operator_args: Mapping[str, Any]) -> None:
+    """Check that each literal option of a mapped instance matches a downstream task."""
+    options = operator_args.get("options")
+    options_mapping = operator_args.get("options_mapping") or {}
+    if options is not None and arguments.is_literal(options) and isinstance(options_mapping, Mapping):
+        resolve_targets(task, options, options_mapping)

@@ -15,8 +15,7 @@ from pydantic_core import to_jsonable_python
 
 from airflow_handoff._results import keys
 from airflow_handoff._results.hints import is_model
-from airflow_handoff._results.sets import sort_sets
-from airflow_handoff._results.values import is_numpy_scalar
+from airflow_handoff._results.values import is_numpy_scalar, sort_sets
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.fields.schema import list_json_types
 

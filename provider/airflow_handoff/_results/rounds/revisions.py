@@ -10,11 +10,10 @@ from typing import Any, cast
 from airflow.sdk.timezone import utcnow
 from msgspec.structs import replace
 
-from airflow_handoff._request import opening, questions
+from airflow_handoff._request import opening
 from airflow_handoff._request.content import Content, QuestionChange
 from airflow_handoff._request.files import uploads
-from airflow_handoff._request.function_arguments import bind_arguments
-from airflow_handoff._request.revise_call import call_revise, takes_review
+from airflow_handoff._request.functions import bind_arguments, call_revise, takes_review
 from airflow_handoff._results.encoding import prepare_for_xcom
 from airflow_handoff._results.held import HeldResult
 from airflow_handoff._results.keys import restore_key_order
@@ -125,7 +124,7 @@ class Reviser:
         if new_question.options != options or new_question.multiple:
             raise InvalidQuestion(f'"revise" must not change the options {list(options)!r}.')
         question = new_question.model_copy(update={"assigned_users": users})
-        if problems := questions.find_question_problems(question):
+        if problems := opening.find_question_problems(question):
             raise InvalidQuestion(" ".join(problems))
         state = apply_decision(state, replace(verdict, question=question), utcnow())
         state = opening.record_masked_values(state, question)

@@ -14,7 +14,7 @@ import msgspec
 from airflow_handoff._schema.envelopes import list_serialized_tasks, strip_envelopes, unwrap_mapping
 from airflow_handoff._schema.formats import FormatTooNew
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.hitl.guards import branch_names, stored_rules
+from airflow_handoff.hitl.guards import stored_rules
 from airflow_handoff.hitl.task_rules import TaskRules
 
 #: A ``request`` only collects an answer. A ``decision`` is an approval or a branch, whose answer can exclude
@@ -99,7 +99,7 @@ class Node:
 
     def find_branch_tasks(self, name: str) -> list[str]:
         """Return the tasks that an option or ``on_reject`` of a HITL task names."""
-        return branch_names.find_branch_tasks(self.task_id, self.children, self.rules, name)
+        return find_branch_tasks(self.task_id, self.children, self.rules, name)
 
 
 class Graph:
@@ -364,3 +364,28 @@ def find_tasks_mapped_over(graph: Graph, decider: Node, producers: set[str]) -> 
     return frozenset(
         node.task_id for node in nodes if decider.is_mapped and not node.producers & decider.producers
     )
+
+
+def find_branch_tasks(task_id: str, children: Collection[str], rules: TaskRules, name: str) -> list[str]:
+    """Return the tasks that an option or ``on_reject`` names, or none if the record does not say.
+
+    :param children: The direct downstream tasks.
+    :param rules: The record of the serialized task. That of an open request has no names.
+    """
+    if name in children:
+        return [name]
+    if rules.branch_tasks is None:
+        return _match_by_prefix(task_id, children, name)
+    return list(dict(rules.branch_tasks).get(name, ()))
+
+
+def _match_by_prefix(task_id: str, children: Collection[str], name: str) -> list[str]:
+    """Read a task that was stored before 0.8, on the assumption that each task group prefixes its tasks."""
+    group_ids = task_id.split(".")[:-1]
+    for depth in (0, *range(len(group_ids), 0, -1)):
+        candidate = ".".join([*group_ids[:depth], name])
+        if candidate in children:
+            return [candidate]
+        if members := [child for child in children if child.startswith(f"{candidate}.")]:
+            return members
+    return []

@@ -32,6 +32,7 @@ _INSTANCE = r"/api/v2/dags/([^/]+)/dagRuns/([^/]+)/taskInstances/([^/]+)"
 # Must match exactly like Starlette's router, whose "$" also allows a trailing newline.
 _ANSWER_PATH = re.compile(rf"{_INSTANCE}/([^/]+)/hitlDetails$")
 _RECORD_PATH = re.compile(rf"{_INSTANCE}/(xcomEntries|state-store)(?:/(.*))?$", re.DOTALL)
+_NEW_RUN_PATH = "/api/v2/(dags/[^/]+/dagRuns|backfills|assets/[^/]+/materialize)$"
 _XCOM = "/execution/xcoms/(?:.*/)?"
 _KEPT_XCOMS = (XCom.RUN_NOTE, XCom.ONCE, XCom.DRAFT, XCom.BATCH, XCom.OUTCOME, XCom.OUTCOME_SUMMARY)
 _READS = ("GET", "HEAD", "OPTIONS")
@@ -100,6 +101,9 @@ class HandoffMiddleware:
     async def _redirect_after_login(self, scope: Scope, receive: Receive, send: Send) -> None:
         await _try_import("middleware.login_return").redirect_after_login(self.app, scope, receive, send)
 
+    async def _mask_hitl_details(self, scope: Scope, receive: Receive, send: Send) -> None:
+        await self._serve_masked(self._serve_hitl_details, None, scope, receive, send)
+
     async def _record_requester(self, scope: Scope, receive: Receive, send: Send) -> None:
         requester = _try_import("middleware.requester")
         await requester.record_requester(self._serve_with_guards, scope, receive, send)
@@ -109,9 +113,6 @@ class HandoffMiddleware:
             await self._serve_masked(self.app, None, scope, receive, send)
         else:
             await self.app(scope, receive, send)
-
-    async def _mask_hitl_details(self, scope: Scope, receive: Receive, send: Send) -> None:
-        await self._serve_masked(self._serve_hitl_details, None, scope, receive, send)
 
     async def _mask_state_store(self, scope: Scope, receive: Receive, send: Send) -> None:
         await self._serve_masked(self.app, _parse_record_path(scope)[0], scope, receive, send)
@@ -174,7 +175,12 @@ class HandoffMiddleware:
         await self._transform_response(refresh.refresh_request, {201}, scope, receive, send)
 
     async def _check_start(self, scope: Scope, receive: Receive, send: Send) -> None:
-        await self._transform_response(_choose_start_transform(scope), {200}, scope, receive, send)
+        from airflow_handoff.server.middleware.start_check import check_start
+
+        wants_options = any(name == OPTIONS_HEADER.encode() for name, _ in scope["headers"])
+        stub_options = _try_import("middleware.stub_options") if wants_options else None
+        transform = stub_options.check_start_and_add_options if stub_options else check_start
+        await self._transform_response(transform, {200}, scope, receive, send)
 
     async def _log_failure(self, scope: Scope, receive: Receive, send: Send) -> None:
         from airflow_handoff.compat.versions import HAS_STATE_ENTRIES
@@ -265,12 +271,7 @@ _ROUTES = [
         _Route("GET", ".*/api/v2(/.*)?/hitlDetails", _M._mask_hitl_details),
         _Route("GET", rf"{_INSTANCE}/state-store(/.*)?$", _M._mask_state_store),
         _Route("GET", "/ui/dags$", _M._mask_dag_list),
-        _Route(
-            "POST",
-            "/api/v2/(dags/[^/]+/dagRuns|backfills|assets/[^/]+/materialize)$",
-            _M._record_requester,
-            "middleware.requester",
-        ),
+        _Route("POST", _NEW_RUN_PATH, _M._record_requester, "middleware.requester"),
         _Route("change", "/api/v2/(dags/[^/]+/|backfills)", _M._serve_with_guards),
         _Route("GET", r"/?\Z", _M._redirect_after_login, "middleware.login_return"),
     )
@@ -280,14 +281,6 @@ _ROUTES = [
 def _parse_record_path(scope: Scope) -> tuple[Any, ...]:
     match = _RECORD_PATH.match(_get_relative_path(scope))
     return match.groups() if match else ()
-
-
-def _choose_start_transform(scope: Scope) -> ResponseTransform:
-    from airflow_handoff.server.middleware.start_check import check_start
-
-    wants_options = any(name == OPTIONS_HEADER.encode() for name, _ in scope["headers"])
-    stub_options = _try_import("middleware.stub_options") if wants_options else None
-    return stub_options.check_start_and_add_options if stub_options else check_start
 
 
 @functools.cache

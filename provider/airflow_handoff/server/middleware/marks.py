@@ -19,16 +19,16 @@ from starlette.responses import JSONResponse
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._schema import entries
+from airflow_handoff._schema import entries, keys
 from airflow_handoff._store import audit_log, dags, records, task_changes
 from airflow_handoff.hitl.guards import branches, clearing
 from airflow_handoff.hitl.guards.edits import NewPaths
 from airflow_handoff.hitl.guards.graph import Graph
 from airflow_handoff.server.exchanges import BufferedResponse, buffer_response, replay_body
-from airflow_handoff.server.known_dags import KNOWN_DAGS
+from airflow_handoff.server.known_dags import KNOWN_DAGS, suppress_errors_without_approvals
 from airflow_handoff.server.middleware.guarded_call import GuardedCall
 from airflow_handoff.server.services.lists import approval_keys
-from airflow_handoff.server.services.tasks import decisions, programs
+from airflow_handoff.server.services.tasks import decisions
 
 if TYPE_CHECKING:
     from uuid import UUID
@@ -167,7 +167,7 @@ class _Guard(GuardedCall):
 
 
 def _is_request(ti: Any) -> bool:
-    return approval_keys.is_handoff_task(ti) or programs.is_asking_program(ti)
+    return approval_keys.is_handoff_task(ti) or is_asking_program(ti)
 
 
 async def _remove_denied_runs(
@@ -250,3 +250,29 @@ def _check_clear(
             f"Also clear {', '.join(names)} in run {run.run_id}. Airflow skipped these tasks because the Dag "
             "was edited after a branch had chosen, so an approval would be left out without being asked.",
         )
+
+
+def is_asking_program(ti: Any) -> bool:
+    """Return whether one of Airflow's task instance objects runs a program that has opened a request.
+
+    It need not be waiting. Otherwise a user could mark it as failed first, or after a rejection.
+    """
+    if ti.next_method == keys.ASK_METHOD:
+        return True
+    if not ti.try_number:
+        return False
+    if (ti.custom_operator_name or ti.operator) in records.NON_PYTHON_OPERATORS:
+        return _has_request(ti)
+    with suppress_errors_without_approvals(ti.dag_id):
+        return _has_request(ti) and _is_native_task(ti)
+    return False
+
+
+def _has_request(ti: Any) -> bool:
+    record = records.read_attempt(str(ti.id))
+    return record is not None and record.row is not None
+
+
+def _is_native_task(ti: Any) -> bool:
+    tasks = dags.read_serialized_tasks(ti.dag_id, ti.dag_version_id and str(ti.dag_version_id))
+    return bool(tasks.get(ti.task_id, {}).get("is_stub"))

@@ -18,7 +18,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries, keys
-from airflow_handoff._store import audit_log, dags, state_store
+from airflow_handoff._store import audit_log, dags, xcoms
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.server.exchanges import replay_body
 from airflow_handoff.server.middleware.guarded_call import GuardedCall
@@ -124,7 +124,7 @@ def _is_protected(call: GuardedCall, path: RecordPath) -> bool:
         return False
     if path.key is not None:
         return _normalize_key(path.key).startswith(keys.ONCE_RESULT)
-    return state_store.may_have_once_results(ti.dag_id, ti.run_id, ti.task_id)
+    return xcoms.may_have_once_results(ti.dag_id, ti.run_id, ti.task_id)
 
 
 def _normalize_key(key: str) -> str:

@@ -17,10 +17,10 @@ from starlette.requests import Request
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from airflow_handoff._airflow import accounts
-from airflow_handoff._airflow.plugin_calls import RequesterInfo
+from airflow_handoff._airflow.plugin_calls import RequesterInfo, StoredDrafts
 from airflow_handoff._schema import entries
-from airflow_handoff._schema.keys import OBJECT_SUFFIX, Call, XCom
-from airflow_handoff._store import attempts, audit_log, dags, notes, records, xcom_writes
+from airflow_handoff._schema.keys import OBJECT_SUFFIX, Call, Event, XCom
+from airflow_handoff._store import attempts, audit_log, dags, notes, records, sql, xcoms
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff._supervisor import limits
 from airflow_handoff.compat import settings
@@ -33,7 +33,6 @@ from airflow_handoff.server.services import object_reads, request_files
 from airflow_handoff.server.services.audit import recording
 from airflow_handoff.server.services.request import is_handled_by_handoff
 from airflow_handoff.server.services.tasks import (
-    drafts,
     earlier_attempts,
     past_events,
     recovery,
@@ -44,6 +43,10 @@ from airflow_handoff.server.services.tasks import (
 from airflow_handoff.server.services.users import identity, respondents
 
 log = logging.getLogger(__name__)
+#: By default, nginx refuses a request of more than 1 MB.
+_MAX_DRAFT_BYTES = 1_000_000
+#: Encryption adds a third, and the column holds 65,535 bytes.
+_MAX_MYSQL_BYTES = 48_000
 
 
 def _describe_requester(record: RequestRecord) -> RequesterInfo:
@@ -88,7 +91,7 @@ _CALLS_WITH_ARGUMENT: dict[str, Callable[[RequestRecord, str], Any]] = {
     Call.ONCE_RESULTS: lambda record, argument: (
         argument.isdecimal() and recovery.read_once_results(record, int(argument))
     ),
-    Call.DRAFTS: lambda record, argument: drafts.read_drafts(record, *decode_json(argument)),
+    Call.DRAFTS: lambda record, argument: read_drafts(record, *decode_json(argument)),
     Call.READ_BACK: lambda record, argument: object_reads.read_back(record, *decode_json(argument)),
     Call.CHECK_FILE: lambda record, argument: request_files.check_file(record, *decode_json(argument)),
     Call.CURRENT_ATTEMPTS: lambda record, argument: {
@@ -171,9 +174,9 @@ def _store_pushed_value(record: RequestRecord, key: str, value: Any) -> None:
             details.encrypted_types = audit_log.encrypt_value(result["types"])
         audit_log.append_entry(details, record, record.task_id)
     elif key == XCom.DRAFT:
-        drafts.store_draft(record, value["round"], value["content"])
+        store_draft(record, value["round"], value["content"])
     elif key == XCom.BATCH:
-        xcom_writes.store_xcoms(record, value)
+        xcoms.store_xcoms(record, value)
     elif key.startswith(XCom.FILE) and key.endswith(OBJECT_SUFFIX):
         request_files.record_object(record, key.removeprefix(XCom.FILE).removesuffix(OBJECT_SUFFIX), value)
     elif key.startswith(XCom.FILE):
@@ -220,3 +223,33 @@ def _read_calling_task(exchange: Exchange) -> RequestRecord | None:
     if not exchange.request.scope["path"].endswith(own_path):
         return None
     return record
+
+
+def _may_store_drafts() -> bool:
+    return audit_log.can_encrypt() or settings.get_boolean("audit_snapshots")
+
+
+def store_draft(record: RequestRecord, round_number: int, content: str) -> None:
+    """Add the entry of a draft, unless it would show readers of the audit log more than they see."""
+    if _may_store_drafts():
+        details = entries.Draft(round=round_number, encrypted=audit_log.encrypt_value(content))
+        audit_log.append_entry(details, record, record.task_id)
+
+
+def read_drafts(record: RequestRecord, after_try: int, round_number: int) -> StoredDrafts:
+    """Return the drafts of one round since the last clear, and whether another can be stored."""
+    attempts = recovery.read_attempts_since_clear(record, after_try)
+    log_entries = recovery.read_attempt_entries(record, Event.DRAFT, from_attempts=attempts)
+    drafts = [entry.details for entry in audit_log.filter_by_kind(log_entries, entries.Draft)]
+    return StoredDrafts(
+        contents=[_decrypt_draft(draft) for draft in drafts if draft.round == round_number],
+        may_store=_may_store_drafts(),
+        max_bytes=_MAX_MYSQL_BYTES if sql.get_dialect() == "mysql" else _MAX_DRAFT_BYTES,
+    )
+
+
+def _decrypt_draft(draft: entries.Draft) -> str | None:
+    try:
+        return str(audit_log.decrypt_value(draft.encrypted or ""))
+    except ValueError:
+        return None

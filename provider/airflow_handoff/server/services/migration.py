@@ -16,7 +16,7 @@ from airflow_handoff._store.records import SUSPENDED_STATES, RequestRecord
 from airflow_handoff.compat.params import list_inherited_params
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates
-from airflow_handoff.hitl.guards.branch_names import find_branch_tasks
+from airflow_handoff.hitl.guards.graph import find_branch_tasks
 from airflow_handoff.hitl.guards.stored_rules import merge_serialized_fields, read_task_rules
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import FormField, Respondent

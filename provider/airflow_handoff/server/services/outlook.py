@@ -10,8 +10,8 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema.formats import FormatTooNew
 from airflow_handoff._store import stages, starts
 from airflow_handoff.hitl.guards import forecast
-from airflow_handoff.hitl.guards.blocked_work import BlockedWork, find_blocked_work
 from airflow_handoff.hitl.guards.consequences import Consequences, OpenRequest, TaskStates
+from airflow_handoff.hitl.guards.forecast import BlockedWork, find_blocked_work
 from airflow_handoff.hitl.guards.graph import Graph, Node, UnreadableDag, cache_on_graph
 from airflow_handoff.hitl.presentation.next_steps import Survivors
 from airflow_handoff.server.services.request import StoredRequest

@@ -7,7 +7,7 @@ from typing import Any
 
 from airflow_handoff._schema import entries
 from airflow_handoff._schema.formats import FormatTooNew
-from airflow_handoff._store import attempts, audit_log, earlier_instances, history
+from airflow_handoff._store import attempts, audit_log, history
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.digest import V2_PREFIX, V3_PREFIX
 from airflow_handoff.hitl.past_events import PastEvent
@@ -39,7 +39,7 @@ def select_tasks_with_past(requests: Sequence[StoredRequest]) -> list[RequestRec
         request.record for request in requests if request.is_open and not request.record.is_restarted
     ]
     instances = [record for record in first_attempts if record.map_index >= 0 or record.iteration]
-    return [*restarted, *earlier_instances.filter_created_after_outcome(instances)]
+    return [*restarted, *attempts.filter_created_after_outcome(instances)]
 
 
 def read_earlier_attempts(request: StoredRequest, recorded: TaskRequests) -> EarlierAttempts:
@@ -125,7 +125,7 @@ def _read_moved_requests(record: RequestRecord, recorded: TaskRequests, digest: 
         return []
     if recorded.cleared and digest in _list_digests(recorded.cleared[-1]):
         return []
-    matches = earlier_instances.read_decisions_before(record, digest if record.map_index >= 0 else None)
+    matches = attempts.read_decisions_before(record, digest if record.map_index >= 0 else None)
     if not matches:
         return []
     since = attempts.read_run_creation_time(record.dag_id, record.run_id)
