@@ -153,7 +153,7 @@ def test_an_unknown_fork_server_is_logged_and_keeps_the_plugin():
 @pytest.mark.slow
 def test_a_failed_preload_is_logged_and_keeps_the_plugin():
     """The tasks of other Dags must still run."""
-    program = SCHEDULER.format(before='sys.modules["airflow_handoff._request.runner"] = None')
+    program = SCHEDULER.format(before='sys.modules["airflow_handoff._request.session"] = None')
     is_loaded, output = run_program(program, executor="LocalExecutor")
     assert not is_loaded
     assert "Could not preload" in output

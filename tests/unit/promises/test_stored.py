@@ -14,6 +14,7 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 from dev import invoices
 
+from airflow_handoff._kinds import callbacks
 from airflow_handoff._results import display
 from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff._store.audit_log import LogEntry
@@ -24,7 +25,6 @@ from airflow_handoff.hitl.presentation.result import ENGLISH, render_result
 from airflow_handoff.hitl.question import Answer, Vote
 from airflow_handoff.hitl.state import InvalidAnswer, RequestState
 from airflow_handoff.hitl.task_rules import TaskRules
-from airflow_handoff.operators import callback
 from airflow_handoff.operators.conversation import AskedAnswer
 from airflow_handoff.server.models import AuditEntry
 from airflow_handoff.server.services.audit import reading
@@ -177,7 +177,7 @@ def test_variables(rows: Rows) -> None:
     addresses = [Address("requests", "march", "early"), Address("more", "april", "delivery")]
     assert [address.variable for address in addresses] == list(stored)
     posts = [
-        callback._build_answer(post).params_input for kept in stored.values() for post in json.loads(kept)
+        callbacks._build_answer(post).params_input for kept in stored.values() for post in json.loads(kept)
     ]
     assert posts == [
         {"status": "success", "payload": {"id": 8}},
