@@ -7,7 +7,7 @@ from typing import Any, NoReturn
 from airflow.sdk import get_current_context
 
 from airflow_handoff._outputs.references import ResultReference
-from airflow_handoff.compat.structure import ResolveMixin
+from airflow_handoff.compat.structure import ResolveMixin, refuse_iteration, wrap_expansion
 from airflow_handoff.exceptions import InvalidQuestion
 
 
@@ -30,13 +30,11 @@ def require_call_in_dag(decorator: Any) -> Any:
     def call(self: Any, /, *args: Any, **kwargs: Any) -> Any:
         return _require_dag(self, base.__call__(self, *args, **kwargs))
 
-    def expand(self: Any, /, *args: Any, **kwargs: Any) -> Any:
-        return _require_dag(self, base._expand(self, *args, **kwargs))
-
     # A subclass survives partial() and override(), which copy the decorator.
     base = type(decorator)
-    decorator.__class__ = type(base.__name__, (base, _UncalledRequest), {"__call__": call, "_expand": expand})
-    return decorator
+    methods = {"__call__": call, "iterate": refuse_iteration, "iterate_kwargs": refuse_iteration}
+    decorator.__class__ = type(base.__name__, (base, _UncalledRequest), methods)
+    return wrap_expansion(decorator, _require_dag)
 
 
 def _require_dag(decorator: Any, result: Any) -> ResultReference:

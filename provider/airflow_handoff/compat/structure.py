@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from airflow.sdk.definitions._internal.abstractoperator import DEFAULT_TASK_EXECUTION_TIMEOUT
 from airflow.sdk.definitions._internal.mixins import ResolveMixin
@@ -11,6 +11,8 @@ from airflow.sdk.definitions.mappedoperator import MappedOperator, OperatorParti
 from airflow.sdk.definitions.param import ParamsDict
 from airflow.sdk.definitions.taskgroup import MappedTaskGroup
 from airflow.sdk.definitions.xcom_arg import PlainXComArg
+
+from airflow_handoff.exceptions import InvalidQuestion
 
 if TYPE_CHECKING:
     from airflow.sdk import BaseOperator
@@ -33,16 +35,27 @@ __all__ = [
     "is_loop",
     "is_mapped_group",
     "list_expand_inputs",
+    "refuse_iteration",
+    "wrap_expansion",
 ]
 
 #: Validates the mapped arguments, and returns a second check to run when the Dag is complete.
 Validator = Callable[[Any, bool], Callable[[MappedOperator], None]]
 
 
+def refuse_iteration(self: object, /, *args: Any, **kwargs: Any) -> NoReturn:
+    """Replace the methods with which Airflow 3.5 processes all items in one task instance."""
+    raise InvalidQuestion(
+        "A request cannot use iterate(), because an iterated task cannot wait for an answer. Use expand() or "
+        "expand_kwargs()."
+    )
+
+
 class CheckedPartial(OperatorPartial):
     """A partial operator whose mapped arguments are validated at parse time."""
 
     validator: Validator
+    iterate = iterate_kwargs = refuse_iteration
 
     def expand(self, **mapped_kwargs: Any) -> MappedOperator:
         """Map over lists; see Airflow's ``expand``."""
@@ -131,12 +144,23 @@ def add_mapped_task_check(
     :param prepare: Receives the new task and the decorator's arguments, and returns the check.
     """
 
-    def _expand(self: Any, *args: Any, **kwargs: Any) -> Any:
-        result = base._expand(self, *args, **kwargs)
+    def add_check(self: Any, result: Any) -> Any:
         _check_when_dag_is_complete(result.operator, prepare(result.operator, self.kwargs))
         return result
 
+    return wrap_expansion(decorator, add_check)
+
+
+def wrap_expansion(decorator: Any, wrap: Callable[[Any, Any], Any]) -> Any:
+    """Pass what a decorator's ``expand`` and ``expand_kwargs`` return through *wrap*, with the decorator."""
+
+    def expand(self: Any, /, **kwargs: Any) -> Any:
+        return wrap(self, base.expand(self, **kwargs))
+
+    def expand_kwargs(self: Any, /, *args: Any, **kwargs: Any) -> Any:
+        return wrap(self, base.expand_kwargs(self, *args, **kwargs))
+
     # A subclass survives partial() and override(), which copy the decorator.
     base = type(decorator)
-    decorator.__class__ = type(base.__name__, (base,), {"_expand": _expand})
+    decorator.__class__ = type(base.__name__, (base,), {"expand": expand, "expand_kwargs": expand_kwargs})
     return decorator

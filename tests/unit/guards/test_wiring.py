@@ -327,3 +327,20 @@ def test_request_that_is_already_pending_finishes(driver):
     assert (
         driver.resume_with(get_task(ERRORS["default"]), {"event": build_event("Approve")}).state == "success"
     )
+
+
+@pytest.mark.compat
+@pytest.mark.parametrize("method", ["iterate", "iterate_kwargs"])
+@pytest.mark.parametrize(
+    "create",
+    [
+        lambda: review,
+        lambda: review.override(task_id="other"),
+        lambda: ApprovalOperator.partial(task_id="ask"),
+    ],
+    ids=["decorator", "copy", "operator"],
+)
+@pytest.mark.filterwarnings("ignore:.*was never mapped")
+def test_request_refuses_to_be_iterated(create, method):
+    with DAG("d"), pytest.raises(InvalidQuestion, match=r"Use expand\(\)"):
+        getattr(create(), method)(subject=["A"])
