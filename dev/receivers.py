@@ -8,7 +8,7 @@ import json
 import socketserver
 import sys
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from email.message import EmailMessage
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -36,8 +36,10 @@ class _Smtp(socketserver.StreamRequestHandler):
             if word == b"DATA":
                 lines = []
                 self._send_line("354 go on")
-            elif word == b"RCPT" and any(name.encode() in line for name in self.server.refused):  # type: ignore[attr-defined]
-                self._send_line("550 unknown")
+            elif word == b"RCPT":
+                address = line.decode().partition("<")[2].partition(">")[0]
+                self._send_line(f"{self.server.statuses.get(address, 250)} status")  # type: ignore[attr-defined]
+                self.server.inboxes.append(address)  # type: ignore[attr-defined]
             elif word == b"QUIT":
                 self._send_line("221 bye")
                 return
@@ -58,14 +60,18 @@ class _Server(socketserver.ThreadingTCPServer):
 
 
 @contextmanager
-def run_mail_server(refused: Sequence[str] = ()) -> Iterator[tuple[int, list[EmailMessage]]]:
+def run_mail_server(
+    statuses: Mapping[str, int] | None = None, inboxes: list[str] | None = None
+) -> Iterator[tuple[int, list[EmailMessage]]]:
     """Yield a port and the mails that arrive there.
 
-    :param refused: The addresses that get status 550.
+    :param statuses: The status of each address that is refused.
+    :param inboxes: Gets each address that a client tries.
     """
     with _Server(("127.0.0.1", 0), _Smtp) as server:
         server.caught = []  # type: ignore[attr-defined]
-        server.refused = refused  # type: ignore[attr-defined]
+        server.statuses = statuses or {}  # type: ignore[attr-defined]
+        server.inboxes = [] if inboxes is None else inboxes  # type: ignore[attr-defined]
         thread = threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True)
         thread.start()
         yield server.server_address[1], server.caught  # type: ignore[attr-defined]

@@ -6,7 +6,7 @@ from typing import Any
 
 from pydantic import ConfigDict, GetJsonSchemaHandler
 
-from airflow_handoff._store import objects
+from airflow_handoff._store import directories, objects, variables
 from airflow_handoff.compat.taskflow import allow_deserialization
 from airflow_handoff.exceptions import FileUnreadable
 from airflow_handoff.hitl.fields.files import FILE_SCHEMA
@@ -35,6 +35,8 @@ class UploadedFile(Upload):
         """
         try:
             content = objects.read_object(objects.ObjectKey(*self.run, self.sha256), self.size)
+            if content is None:
+                directories.require_mounted(variables.read_in_task)
         except objects.StoreUnavailable as error:
             # A validator's error is shown to the user, who must not learn where the store is.
             raise FileUnreadable(

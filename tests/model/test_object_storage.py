@@ -155,9 +155,9 @@ def test_a_changed_object_cannot_be_read_and_a_clear_repairs_it(airflow, store):
     run = review_scan(airflow)
     (path,) = store.list_files()
     path.write_bytes(SCAN[:-1] + b"?")
-    assert "because “scan.jpg” cannot be read" in run.open("ada").press("Approve").text
+    assert "because “scan.jpg” cannot be opened" in run.open("ada").press("Approve").text
     path.write_bytes(SCAN[:9] + b"?" + SCAN[10:])
-    assert "because “scan.jpg” cannot be read" in run.open("ada").text
+    assert "because “scan.jpg” cannot be opened" in run.open("ada").text
     assert (download(run).status_code, run.send("ada").status_code) == (404, 409)
     run.clear("review", include_downstream=True)
     run.approve("ada")
@@ -249,17 +249,17 @@ def test_a_timeout_does_not_override_an_answer_that_a_file_has_stopped(
     assert run.state("review") == state
 
 
-def test_a_page_suggests_a_rejection_only_for_a_loss_and_if_it_has_that_option(airflow, store):
+def test_a_page_says_which_file_keeps_the_user_from_answering(airflow, store):
     arguments = {"subject": "Pay?", "options": ["Yes", "No"], "attachments": {"scan.jpg": SCAN}}
     run = Payments(airflow, lambda: HITLOperator(task_id="review", **arguments))
     approval = review_scan(airflow)
     for path in store.list_files():
         path.unlink()
     page = airflow.call("ada", "GET", f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=review")
-    assert "cannot be answered, because “scan.jpg” cannot be read. Have the store checked." in page.text
-    assert "reject the request, or clear its task" in approval.open("ada").text
+    assert "cannot answer now, because “scan.jpg” cannot be opened" in page.text
+    assert "cannot approve now, because “scan.jpg”" in approval.open("ada").text
     store.is_down = True
-    assert "cannot be approved now" in approval.open("ada").text
+    assert "because the attachments cannot be opened" in approval.open("ada").text
 
 
 def test_a_backup_has_the_scan_of_an_unanswered_request_of_a_deleted_dag(airflow, store, cli, tmp_path):

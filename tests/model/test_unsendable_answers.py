@@ -6,7 +6,7 @@ import pytest
 from airflow.sdk import Param, task
 from tests.model.reviews import Review, link
 from tests.model.test_timeout_rule import AUTO_APPROVE, time_out
-from tests.model.uploading import Store, Uploading
+from tests.model.uploading import BYTES, Store, Uploading, submit
 
 from airflow_handoff.decorators import Question
 
@@ -29,11 +29,22 @@ def test_a_correction_that_cannot_be_confirmed_stops_the_timeout(airflow, store,
     assert run.paid == ([] if is_down else [{"amount": 900}])
 
 
-def test_an_upload_that_cannot_be_stored_stops_the_timeout(airflow, store):
+@pytest.mark.parametrize("channel", ["api", "form", "script", "only chosen"])
+def test_an_upload_that_cannot_be_stored_stops_the_timeout_if_its_user_was_answering(airflow, store, channel):
     params = {"signed": Param(None, type=["object", "null"], format="file")}
     run = Uploading(airflow, task.approval(task_id="review", params=params, **AUTO_APPROVE)(lambda: "A"))
     store.is_down = True
-    assert run.post("ada", b"%PDF-1.4").status_code == 503
+    if channel == "api":
+        response = run.post("ada", b"%PDF-1.4")
+    elif channel == "form":
+        response = submit(run.open("ada"), "Approve", field_0=("a.pdf", b"%PDF-1.4")).response
+    else:
+        url = f"{run.url.replace('answer', 'file')}&field=signed&name=a.pdf"
+        headers = BYTES | ({"handoff-answering": "true"} if channel == "script" else {})
+        response = airflow.call("ada", "POST", url, content=b"%PDF-1.4", headers=headers)
+    assert response.status_code == 503
     store.is_down = False
+    was_answering = channel != "only chosen"
+    assert ("tried to answer" in run.open("ada").text) == was_answering
     time_out(run)
-    assert (run.paid, "ada" in str(airflow.last_error)) == ([], True)
+    assert run.paid == ([] if was_answering else ["A"])

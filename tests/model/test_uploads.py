@@ -138,16 +138,18 @@ def test_only_a_user_who_may_answer_now_can_upload(airflow, store):
     assert store.read_all() == set()
 
     assert post_to_link(run.open(None, link(run, "bob")).control("token")["value"]).status_code == 200
+    assert store.read_all() == {PDF}
     run.approve("bob")
     assert run.post("bob", OTHER_PDF).status_code == 409
-    assert store.read_all() == {PDF}
+    assert store.read_all() == set()
 
 
 def test_a_refused_upload_leaves_no_object(airflow, store):
     run = ask_for(airflow)
     responses = {
         "is empty": (run.post("ada", b""), 400),
-        "must end with .pdf": (run.post("ada", PDF, "contract.pdf.exe"), 400),
+        "takes only PDF files": (run.post("ada", PDF, "contract.pdf.exe"), 400),
+        "it is a ZIP archive": (run.post("ada", b"PK\x03\x04" + PDF), 400),
         "no file field 'note'": (run.post("ada", PDF, field="note"), 400),
         "(1,000 bytes)": (run.post("ada", b"x" * 1001), 413),
         "the limit of 1,000 bytes": (run.post("ada", iter([b"x" * 600] * 2)), 413),
@@ -358,7 +360,7 @@ def test_a_timeout_does_not_approve_a_lost_file(airflow, store, monkeypatch):
     store.list_paths()[0].unlink()
     page = run.open("bob")
     assert not page.can_press("Approve")
-    assert "clear the task that received the file" in page.text
+    assert "“contract.svg” cannot be opened" in page.text
     airflow.clock.shift(timedelta(hours=2))
     airflow.advance(run.dag_id)
     assert (run.paid, "'contract.svg' cannot be read" in str(airflow.last_error)) == ([], True)

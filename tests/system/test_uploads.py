@@ -81,7 +81,7 @@ def load_corrected_rows(airflow, browser, tmp_path):
     keep(browser, "upload-empty")
     browser.find("#field-1").send_keys("A typo")
     browser.run(DROP, "prices.xlsx", "PK")
-    wait_for_text(browser, "must end with .csv")
+    wait_for_text(browser, "takes only CSV files")
     keep(browser, "upload-refused")
     browser.run(DROP, "wrong.csv", "id,price\n")
     wait_for_text(browser, "wrong.csv is ready")

@@ -2,23 +2,30 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from email.message import EmailMessage
+from smtplib import SMTPRecipientsRefused
 from typing import Any
 
 from airflow_handoff.compat.errors import AirflowException
 from airflow_handoff.compat.providers import require_provider
 from airflow_handoff.exceptions import HandoffError
 
+_CLOSING = 421
+
 
 class MailNotSent(HandoffError, ValueError):
     """An email could not be sent. The message names the connection and omits the email's content."""
 
 
-def send_email(conn_id: str, message: EmailMessage, sender: str | None) -> dict[str, int]:
+def send_email(
+    conn_id: str, message: EmailMessage, sender: str | None, inboxes: Sequence[str]
+) -> dict[str, int]:
     """Send one message over the connection *conn_id*.
 
     :param sender: Defaults to the connection's sender.
-    :returns: The status code for each address that the server has refused, although it accepted others.
+    :param inboxes: The recipients, which may be fewer than the headers have.
+    :returns: The status code for each address that the server has refused.
     :raises EnvironmentUnfit: If the SMTP provider is not installed.
     :raises MailNotSent: If the sender or connection is missing, or the server returns an error.
     """
@@ -33,7 +40,13 @@ def send_email(conn_id: str, message: EmailMessage, sender: str | None) -> dict[
                 )
             message["From"] = sender
             client: Any = hook._smtp_client
-            return {address: code for address, (code, _) in (client.send_message(message) or {}).items()}
+            try:
+                refused = client.send_message(message, to_addrs=list(inboxes)) or {}
+            except SMTPRecipientsRefused as refusal:
+                refused = refusal.recipients
+                if any(code == _CLOSING for code, _ in refused.values()):  # Nobody has got the message.
+                    refused = dict.fromkeys(inboxes, (_CLOSING, b"")) | refused
+            return {address: code for address, (code, _) in refused.items()}
     except (OSError, AirflowException) as error:
         # The server's response could quote the email, including its signed links.
         code = getattr(error, "smtp_code", None) or getattr(error, "errno", None)

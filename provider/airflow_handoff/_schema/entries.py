@@ -508,12 +508,16 @@ class FilePart(Details):
 
 
 class Uploaded(Details):
-    """A user has uploaded a file. Only an answer that names it makes it a file of the request."""
+    """A user has uploaded a file. Only an answer that names it makes it a file of the request.
+
+    :param is_first: Whether the store did not have the object, so that no earlier record can depend on it.
+    """
 
     event = Event.UPLOAD
 
     respondent: User
     file: StoredFile
+    is_first: bool = False
 
 
 class Ticket(Details):

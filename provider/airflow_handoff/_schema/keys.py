@@ -61,6 +61,8 @@ class Variable:
     REVOKED_LINKS = "handoff_ended_links"
     #: A prefix, followed by a hash of the callback's address.
     EARLY_CALLBACKS = "handoff_callback_"
+    #: A prefix, followed by a hash of a directory that has been used as ``[handoff] files_path``.
+    USED_DIRECTORY = "handoff_directory_"
 
 
 class XCom:

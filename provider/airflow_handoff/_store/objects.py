@@ -11,6 +11,7 @@ import errno
 import hashlib
 import os
 import re
+import stat
 import threading
 import time
 import uuid
@@ -196,17 +197,34 @@ def _read_beginning(file_system: Any, path: str, max_bytes: int) -> bytes:
         raise
 
 
-def write_if_missing(key: ObjectKey, content: bytes) -> None:
+def write_if_missing(key: ObjectKey, content: bytes) -> bool:
     """Write an object unless it is intact, because a bucket with versioning would keep another copy.
 
+    :returns: Whether it is certain that the store had no intact copy.
     :raises StoreUnavailable: If the store fails.
     """
     location = Location.from_settings()
+    was_missing = False
     # A worker needs no permission to read, and each client raises another error for that.
     with contextlib.suppress(Exception):
         if _read_verified(location, key, len(content)) is not None:
-            return
+            return False
+        was_missing = True
     write_object(key, content)
+    return was_missing
+
+
+def delete_object(key: ObjectKey) -> None:
+    """Delete an object, if it exists.
+
+    :raises StoreUnavailable: If the store fails, or forbids that.
+    """
+    location = Location.from_settings()
+    try:
+        with _open_file_system(location) as file_system, contextlib.suppress(FileNotFoundError):
+            file_system.rm_file(location.build_path(key))
+    except Exception as error:
+        raise _convert_error(location, "delete", error) from error
 
 
 def write_object(key: ObjectKey, content: bytes) -> None:
@@ -225,8 +243,18 @@ def write_object(key: ObjectKey, content: bytes) -> None:
         raise _convert_error(location, "write", error) from error
 
 
+def create_folder(path: Path) -> None:
+    """Create a folder and its parents. If the umask lets their group read, it may also write."""
+    for folder in (*reversed(path.parents), path):
+        if not folder.is_dir():
+            folder.mkdir(exist_ok=True)
+            with contextlib.suppress(OSError):  # Some shares have fixed modes.
+                mode = folder.stat().st_mode
+                folder.chmod(mode | stat.S_IWGRP if mode & stat.S_IRGRP else mode)
+
+
 def _replace_file(path: Path, content: bytes) -> None:
-    path.parent.mkdir(parents=True, exist_ok=True)
+    create_folder(path.parent)
     # The module tempfile would ignore the umask, and the API server may run as another user.
     partial_path = path.with_name(f".{uuid.uuid4().hex}.partial")
     try:

@@ -241,9 +241,14 @@ def describe_yaml_error(data: bytes, error: yaml.YAMLError) -> tuple[int, str]:
     # The parser notices a missing colon only on a later line.
     mark = getattr(error, "context_mark" if "expected ':'" in problem else "problem_mark", None)
     line = mark.line if mark else 0
-    line_text = b"".join(data.splitlines()[line : line + 1]).decode(errors="replace")
+    lines = data.decode(json.detect_encoding(data), errors="replace").split("\n")
+    line_text = "".join(lines[line : line + 1])
     if "cannot start any token" in problem and "\t" in line_text:
-        problem = "it has a tab; use spaces"
-    elif _MISPLACED_NO_BREAK_SPACE.search(line_text):
-        problem = _NO_BREAK_SPACE_PROBLEM
+        return line + 1, "it has a tab; use spaces"
+    # After such a space, the parser reads on as if in a text, and fails only at the next key.
+    earlier = [number for number, text in enumerate(lines[:line]) if text.strip()[:1] not in ("", "#")]
+    suspects = earlier[-1:] if "mapping values are not allowed" in problem else []
+    for number in (*suspects, line):
+        if _MISPLACED_NO_BREAK_SPACE.search("".join(lines[number : number + 1]).rstrip("\r")):
+            return number + 1, _NO_BREAK_SPACE_PROBLEM
     return line + 1, problem

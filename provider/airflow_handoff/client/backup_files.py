@@ -17,7 +17,7 @@ from airflow_handoff.client.client import HandoffClient
 from airflow_handoff.client.errors import RequestNotFound, ServerUnreachable
 from airflow_handoff.client.reference import RequestRef
 from airflow_handoff.hitl.files import unpack_content
-from airflow_handoff.hitl.uploads import Upload, find_uploads
+from airflow_handoff.hitl.uploads import Upload, find_uploads, list_withheld_fields
 
 _INDEX_COLUMNS = ("name", "request", "path", "sha256")
 
@@ -72,6 +72,11 @@ class FileCollector:
         elif isinstance(details, entries.AboutRequest):
             for file in _list_files(details):
                 self._add_file(ref, file.sha256, file.name)
+            values = [getattr(details, "params_input", None), details.question and details.question.values]
+            for name in list_withheld_fields(values):
+                warning = f"The file in {name!r} of {ref} is omitted, because that name marks a secret."
+                if warning not in self.warnings:
+                    self.warnings.append(warning)
         if isinstance(details, entries.Requested):
             self._pending_requests[ref] = None
         elif isinstance(details, entries.Closing):

@@ -10,7 +10,7 @@ from typing import Any
 
 from airflow_handoff._airflow import connections
 from airflow_handoff._request.files import file_checks
-from airflow_handoff._store import objects
+from airflow_handoff._store import directories, objects, variables
 from airflow_handoff._store.read_pool import ReadPool
 from airflow_handoff.compat import settings
 from airflow_handoff.doctor import database
@@ -18,7 +18,7 @@ from airflow_handoff.doctor.finding import DoctorFinding, Level
 from airflow_handoff.hitl.files import File
 
 _SUBJECT = "[handoff] files_path"
-#: Always the same object, because Handoff deletes none.
+#: Always the same object, so that they do not add up.
 _PROBE = b"Written by handoff doctor. You can delete this file.\n"
 _PROBE_KEY = objects.ObjectKey("handoff_doctor", "probe", hashlib.sha256(_PROBE).hexdigest())
 #: This includes importing the store's client.
@@ -45,6 +45,11 @@ def check_store() -> list[DoctorFinding]:
     location = _find_valid_location()
     if location is None:
         return []
+    if location.is_local and database.is_readable():
+        try:
+            directories.require_mounted(variables.read_from_database)
+        except objects.StoreUnavailable as error:
+            return [DoctorFinding("files-path", "error", _SUBJECT, str(error))]
     if location.is_local and not Path(location.root or "/").is_dir():
         return [_report_missing_directory(Path(location.root))]
     with connections.use_metadata_database():
@@ -59,7 +64,7 @@ def _report_missing_directory(root: Path) -> DoctorFinding:
     """A worker would create it, but it may also be a share that is not mounted."""
     can_be_created = not root.exists() and root.parent.is_dir() and os.access(root.parent, os.W_OK)
     level: Level = "warning" if can_be_created else "error"
-    message = f"{root} is not a directory here, so attachments look as if they were deleted"
+    message = f"{root} is not a directory here"
     return DoctorFinding("files-path", level, _SUBJECT, message, "mount the share, or create the directory")
 
 
@@ -84,6 +89,7 @@ def check_read_back(ti: Any) -> Iterator[DoctorFinding]:
     if _find_valid_location() is None:
         return
     try:
+        directories.require_mounted(variables.read_in_task, will_write=True)
         objects.write_object(_PROBE_KEY._replace(dag_id=ti.dag_id, run_id=ti.run_id), _PROBE)
     except objects.StoreUnavailable as error:
         yield DoctorFinding("files-path", "error", _SUBJECT, str(error), _ACCESS_ADVICE)

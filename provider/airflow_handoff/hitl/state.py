@@ -131,6 +131,7 @@ class FailedDelivery(_FrozenModel):
     :param stage: The :attr:`RequestState.stage` at that time.
     :param note: The note of the reassignment that the message announces.
     :param again_at: The time of the next attempt, or ``None`` if there is none.
+    :param inboxes: The email addresses that it goes to. Defaults to all that the recipient has.
     """
 
     notifier: str
@@ -145,6 +146,7 @@ class FailedDelivery(_FrozenModel):
     cause: str = ""
     tries: int = 0
     again_at: datetime | None = None
+    inboxes: tuple[str, ...] = ()
 
 
 class Undelivered(_FrozenModel):

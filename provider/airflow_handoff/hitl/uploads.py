@@ -70,8 +70,21 @@ def format_upload(value: object) -> str | None:
     """Return the text for a JSON value that stands for a file, even a masked one, and otherwise ``None``."""
     if upload := parse_upload(value):
         return upload.label
-    is_masked = isinstance(value, dict) and value.get("sha256") == MASK and value.keys() == _KEYS
-    return MASK if is_masked else None
+    return MASK if _is_masked(value) else None
+
+
+def _is_masked(value: object) -> bool:
+    return isinstance(value, dict) and value.get("sha256") == MASK and value.keys() == _KEYS
+
+
+def list_withheld_fields(value: object, name: str = "value") -> list[str]:
+    """Return the keys in a JSON value whose file is masked as a secret, at any depth."""
+    if _is_masked(value):
+        return [name]
+    if isinstance(value, dict):
+        return [found for key, item in value.items() for found in list_withheld_fields(item, key)]
+    items = value if isinstance(value, list) else ()
+    return [found for item in items for found in list_withheld_fields(item, name)]
 
 
 def is_upload(value: object) -> bool:

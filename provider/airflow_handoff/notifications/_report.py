@@ -29,6 +29,7 @@ class DeliveryReport:
     :param retried: Those that this call repeats. It is empty for a new message.
     :param errors: The cause of each failure, or ``None`` after a delivery.
     :param permanent: The recipients for whom a retry would fail in the same way.
+    :param postponed: The only inboxes that a retry must go to, if a mail server has named them.
     :param bystanders: The keys and addresses of the users who get a copy, but cannot answer.
     :param is_itemized: Whether the notifier reports each recipient. A custom one only returns or raises.
     :param lacks_addresses: Whether it had no address for any user who must be notified.
@@ -39,6 +40,7 @@ class DeliveryReport:
     recipients: dict[str, Recipient] = field(default_factory=dict)
     errors: dict[str, str | None] = field(default_factory=dict)
     permanent: set[str] = field(default_factory=set)
+    postponed: dict[str, tuple[str, ...]] = field(default_factory=dict)
     bystanders: set[str] = field(default_factory=set)
     is_itemized: bool = False
     lacks_addresses: bool = False

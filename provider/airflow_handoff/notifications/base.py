@@ -121,10 +121,11 @@ class NotSent(HandoffError):
 
 
 class _PartlySent(NotSent):
-    """Raised when a message has reached only the *accepted* addresses, to which a retry would repeat it."""
+    """Raised when a message has reached only the *accepted* addresses. A retry is for the *postponed*."""
 
-    def __init__(self, message: str, accepted: Collection[str]) -> None:
-        super().__init__(message, permanent=True)
+    def __init__(self, message: str, accepted: Collection[str], postponed: Collection[str] = ()) -> None:
+        super().__init__(message, permanent=not postponed)
+        self.postponed = postponed
         self.accepted = accepted
 
 
@@ -163,6 +164,8 @@ class NotifierArguments(TypedDict, total=False):
 def _report_failure(report: DeliveryReport, key: str, error: Exception) -> None:
     if isinstance(error, _PartlySent) and key not in report.bystanders:
         report.errors.update(dict.fromkeys(error.accepted))
+    if isinstance(error, _PartlySent):
+        report.postponed[key] = tuple(error.postponed)
     report.errors[key] = reason(error)
     if isinstance(error, NotSent) and error.permanent:
         report.permanent.add(key)

@@ -17,7 +17,14 @@ from airflow_handoff._airflow import mail, plugin_calls
 from airflow_handoff.hitl.presentation.markdown import render_text
 from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.notifications.base import TEXT, NotifierArguments, RequestNotifier, _PartlySent
+from airflow_handoff.notifications._report import get_report
+from airflow_handoff.notifications.base import (
+    TEXT,
+    NotifierArguments,
+    RequestNotifier,
+    _get_recipient_key,
+    _PartlySent,
+)
 from airflow_handoff.notifications.builder import MAX_BODY_CHARS, Notification
 from airflow_handoff.notifications.content import INCOMPLETE_NOTICE
 
@@ -274,8 +281,12 @@ class RequestMail(RequestNotifier):
             message.add_alternative(html, subtype="html")
             if len(message.as_bytes()) <= MAX_BYTES:
                 break
-        if refused := mail.send_email(self.smtp_conn_id, message, self.from_email):
+        inboxes = [inbox for _, inbox in getaddresses([str(message["To"])])]
+        if failure := get_report(context).retried.get(_get_recipient_key(letter)):
+            inboxes = [inbox for inbox in inboxes if inbox in failure.inboxes] or inboxes
+        if refused := mail.send_email(self.smtp_conn_id, message, self.from_email, inboxes):
             refusals = ", ".join(f"{inbox} with status {code}" for inbox, code in refused.items())
-            accepted = [inbox for _, inbox in getaddresses([letter.address]) if inbox not in refused]
-            raise _PartlySent(f"The mail server refused {refusals}", accepted)
+            accepted = [inbox for inbox in inboxes if inbox not in refused]
+            postponed = [inbox for inbox, code in refused.items() if code < 500]
+            raise _PartlySent(f"The mail server refused {refusals}", accepted, postponed)
         return letter.thread or str(message["Message-ID"])

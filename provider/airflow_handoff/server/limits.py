@@ -29,6 +29,9 @@ TOO_LARGE_UPLOAD_MESSAGE = (
     f"Nothing was saved, because a file can have {OBJECT_LIMITS.file_bytes // MB} MB at most, and the files "
     f"of an answer {OBJECT_LIMITS.total_bytes // MB} MB."
 )
+#: A client that has changed its network never closes its connection.
+MAX_SILENCE_SECONDS = 30.0
+_SILENT_MESSAGE = "Nothing was saved, because the connection was interrupted. Send it again."
 _LIMIT_KEY = "airflow_handoff.body_limit"
 #: Otherwise the server would go on receiving a body only to discard it.
 _CLOSE_HEADERS = {"connection": "close"}
@@ -54,7 +57,7 @@ def _may_have_files(scope: Scope) -> bool:
 
 
 class RequestLimitsMiddleware:
-    """Blocks oversized bodies, and URLs with a NUL character, which databases cannot handle."""
+    """Blocks oversized and stalled bodies, and URLs with a NUL character, which databases cannot handle."""
 
     def __init__(self, app: ASGIApp) -> None:
         self.app = app
@@ -79,12 +82,19 @@ class RequestLimitsMiddleware:
             return
         limit = scope[_LIMIT_KEY] = _BodyLimit()
         received_bytes = 0
+        is_complete = False
 
         async def receive_within_limit() -> Message:
-            nonlocal received_bytes
+            nonlocal received_bytes, is_complete
             if int(length) > limit.max_bytes:
                 raise HTTPException(413, limit.message)
-            message = await receive()
+            try:
+                # After the body, a response may wait here for the client to disconnect.
+                async with asyncio.timeout(None if is_complete else MAX_SILENCE_SECONDS):
+                    message = await receive()
+            except TimeoutError:
+                raise HTTPException(408, _SILENT_MESSAGE, _CLOSE_HEADERS) from None
+            is_complete = not message.get("more_body")
             received_bytes += len(message.get("body", b""))
             if received_bytes > limit.max_bytes:
                 raise HTTPException(413, limit.message, _CLOSE_HEADERS)

@@ -42,7 +42,7 @@ def test_a_file_survives_a_reload_and_is_not_sent_for_a_refused_or_unfinished_on
     browser.run(DROP, "second.exe", "second")
     assert is_answer_held()
     site.delivers_forms.set()
-    browser.until("refusal", lambda: "must end with .pdf" in browser.text())
+    browser.until("refusal", lambda: "takes only PDF files" in browser.text())
     assert is_answer_held()
 
     tab.click(".obstacle button")

@@ -221,13 +221,35 @@ def test_a_timeout_does_not_approve_if_the_approver_has_no_address(approval, cop
 
 def test_an_address_that_the_mail_server_refuses_is_not_notified(approval, monkeypatch):
     """The message is not repeated, because the other address has it."""
-    with run_mail_server(refused=["gone@example.org"]) as (port, emails):
+    with run_mail_server({"gone@example.org": 550}) as (port, emails):
         monkeypatch.setenv(*build_smtp_environment(port).popitem())
         mail = RequestMail(shared="gone@example.org, team@example.org", base_url="https://airflow.example")
         approval.start(notifiers=mail, response_timeout=600 * MINUTE, **AUTO_APPROVE)
         assert "gone@example.org with status 550" in str(approval.state.undelivered)
         approval.wait_until(FOREVER)
     assert (len(emails), approval.outcome.state) == (1, "success")
+
+
+@pytest.mark.parametrize(
+    ("statuses", "tried"),
+    [
+        ({"a": 550}, "a"),
+        ({"a": 450}, "aa"),
+        ({"a": 450, "b": 250}, "aba"),
+        ({"a": 550, "b": 450, "c": 250}, "abcb"),
+        ({"a": 250, "b": 421, "c": 250}, "ababc"),  # The server hangs up before it has the message.
+    ],
+)
+def test_only_an_address_with_a_temporary_refusal_is_tried_again(approval, monkeypatch, statuses, tried):
+    statuses, inboxes = {f"{name}@example.org": status for name, status in statuses.items()}, []
+    with run_mail_server(statuses, inboxes) as (port, _):
+        monkeypatch.setenv(*build_smtp_environment(port).popitem())
+        mail = RequestMail(shared=", ".join(statuses), base_url="https://airflow.example")
+        approval.start(notifiers=mail, response_timeout=600 * MINUTE)
+        assert f"@example.org with status {max(statuses.values())}" in str(approval.state.undelivered)
+        statuses.clear()
+        approval.wait_until(FOREVER)
+    assert "".join(inbox[0] for inbox in inboxes) == tried
 
 
 @pytest.mark.parametrize(

@@ -348,7 +348,7 @@ def test_signed_links_are_not_emailed_to_shared_addresses(
     from airflow_handoff.notifications import smtp
 
     sent: list[Any] = []
-    monkeypatch.setattr(smtp.mail, "send_email", lambda conn_id, message, sender: sent.append(message))
+    monkeypatch.setattr(smtp.mail, "send_email", lambda conn_id, message, *_: sent.append(message))
     places = {"bob": place, **more.pop("addresses", {})}
     with pytest.raises(NotSent, match=said):
         smtp.RequestMail(addresses=places, **more)(context(BOB))
@@ -497,7 +497,7 @@ def test_emails_describe_each_event(monkeypatch: pytest.MonkeyPatch) -> None:
     sent: list[Any] = []
     arrived = partial(email.message_from_bytes, policy=email.policy.default)
     monkeypatch.setattr(
-        smtp.mail, "send_email", lambda _, mail, sender: sent.append(arrived(mail.as_bytes()))
+        smtp.mail, "send_email", lambda _conn_id, mail, *_: sent.append(arrived(mail.as_bytes()))
     )
     people = ("ada", "mira", "zoe")
     tell = [
@@ -672,7 +672,7 @@ def test_email_names_the_partition(monkeypatch: pytest.MonkeyPatch) -> None:
     from airflow_handoff.notifications import smtp
 
     sent: list[Any] = []
-    monkeypatch.setattr(smtp.mail, "send_email", lambda conn_id, message, sender: sent.append(message))
+    monkeypatch.setattr(smtp.mail, "send_email", lambda conn_id, message, *_: sent.append(message))
     asked = context(ADA)
     asked["dag_run"] = SimpleNamespace(partition_key="portugal\n<b>", start_date=NOW)
     smtp.RequestMail()(asked)
@@ -686,7 +686,7 @@ def test_email_names_logical_date_run_deadline_and_values(monkeypatch: pytest.Mo
     from airflow_handoff.notifications import smtp
 
     sent: list[Any] = []
-    monkeypatch.setattr(smtp.mail, "send_email", lambda conn_id, message, sender: sent.append(message))
+    monkeypatch.setattr(smtp.mail, "send_email", lambda conn_id, message, *_: sent.append(message))
     form = {
         n: FormField(n, {}, None, True, v) for n, v in {"amount": 1234567.8, "api_key": "hunter2"}.items()
     }

@@ -71,6 +71,14 @@ def test_a_no_break_space_in_the_syntax_is_named(read, line):
         read(f"- task: ask\n  choose: OK\n{line}\n")
 
 
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+@pytest.mark.parametrize("gap", ["", "\n"])
+def test_a_no_break_space_after_the_first_key_is_reported_for_its_own_line(read, encoding, gap):
+    """The parser fails only at the next key."""
+    with pytest.raises(AnswersUnreadable, match="line 2: it has a no-break space"):
+        read(f"# Answers\n- task:\xa0ask\n{gap}  choose: OK\n", encoding)
+
+
 @pytest.mark.parametrize("read_file", [read_manifest, read_user_manifest])
 def test_a_manifest_that_is_indented_with_no_break_spaces_is_refused(tmp_path, read_file):
     """Its keys would otherwise move to the top level."""

@@ -4,6 +4,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import hashlib
 import os
@@ -14,7 +15,7 @@ import pytest
 from dev.harness import mock_supervisor
 from tests.unit.results.approvals import Approval
 
-from airflow_handoff._store import objects
+from airflow_handoff._store import directories, objects
 from airflow_handoff.decorators import Question
 from airflow_handoff.doctor import files
 from airflow_handoff.hitl.files import MB
@@ -102,13 +103,49 @@ def test_a_file_appears_only_when_it_is_complete(root, monkeypatch):
     assert not list_files(root)
 
 
-def test_another_user_can_read_a_file_if_the_umask_allows_it(root):
-    previous_umask = os.umask(0o022)
+@pytest.mark.parametrize(
+    ("umask", "file_mode", "folder_mode"), [(0o022, 0o644, 0o775), (0o077, 0o600, 0o700)]
+)
+def test_another_account_of_the_group_can_write_if_the_umask_lets_it_read(
+    root, umask, file_mode, folder_mode
+):
+    previous_umask = os.umask(umask)
     try:
         objects.write_object(build_key(b"scan"), b"scan")
     finally:
         os.umask(previous_umask)
-    assert list_files(root)[0].stat().st_mode & 0o777 == 0o644
+    (path,) = list_files(root)
+    assert [part.stat().st_mode & 0o777 for part in (path, *path.parents[:3])] == [
+        file_mode,
+        *[folder_mode] * 3,
+    ]
+
+
+@pytest.mark.parametrize("is_known", [False, True])
+@pytest.mark.parametrize(
+    ("folder", "is_absent"),
+    [
+        (None, True),
+        (".", True),
+        ("lost+found", True),
+        ("dag_id=handoff_doctor", True),
+        ("dag_id=payroll", False),  # 0.13.0 has made no marker.
+        (".handoff", False),
+    ],
+)
+def test_only_a_directory_that_has_been_used_can_be_absent(root, folder, is_absent, is_known):
+    if folder:
+        (root / folder).mkdir(parents=True)
+    error = pytest.raises(objects.StoreUnavailable, match=f"create the folder {root}/.handoff")
+    with error if is_absent and is_known else contextlib.nullcontext():
+        directories.require_mounted(lambda _: "used" if is_known else None, will_write=True)
+    assert (root / ".handoff").exists() != (is_absent and is_known)
+
+
+def test_a_worker_needs_no_permission_to_list_the_directory(root, monkeypatch):
+    monkeypatch.setattr(Path, "iterdir", mock.Mock(side_effect=PermissionError))
+    directories.require_mounted(lambda _: "used", will_write=True)
+    assert (root / ".handoff").is_dir()
 
 
 @pytest.mark.parametrize("error", [OSError(errno.EINVAL, "The range is not satisfiable"), RuntimeError(416)])

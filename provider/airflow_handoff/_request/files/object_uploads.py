@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from airflow_handoff._request.files.file_checks import find_read_back_problem
 from airflow_handoff._schema import formats, keys
-from airflow_handoff._store import objects
+from airflow_handoff._store import directories, objects, variables
 from airflow_handoff.compat import comms
 from airflow_handoff.hitl.files import HEAD_BYTES, File
 
@@ -25,6 +25,7 @@ def push_object(ti: RuntimeTaskInstanceProtocol, name: str, content: bytes) -> F
     # A resumed task can build its request again, and must be able to process a rejection during an outage.
     if comms.pull_from_database(ti, xcom_key) is not None:
         return file
+    directories.require_mounted(variables.read_in_task, will_write=True)
     objects.write_if_missing(objects.ObjectKey(ti.dag_id, ti.run_id, file.sha256), content)
     if problem := find_read_back_problem(ti, file):
         raise objects.StoreUnavailable(

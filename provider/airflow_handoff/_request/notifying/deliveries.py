@@ -91,7 +91,8 @@ def list_remaining_failures(
         if cause == UNFINISHED and error is not None:
             cause = reason(error)
         again_at = None if key in report.permanent else schedule_retry(tries, now, deadline)
-        result = {"recipient": key, "cause": cause, "tries": tries, "again_at": again_at}
+        inboxes = report.postponed.get(key, report.retried[key].inboxes if key in report.retried else ())
+        result = {"recipient": key, "cause": cause, "tries": tries, "again_at": again_at, "inboxes": inboxes}
         failures.append(message.model_copy(update=result | recipient._asdict()))
     return failures
 

@@ -43,7 +43,9 @@ class FileType(FieldType):
     def find_name_problem(self, name: str) -> str | None:
         """Return a clause if the field does not take a file of this name."""
         if self.extensions and not name.lower().endswith(tuple(self.extensions)):
-            return f"the name must end with {' or '.join(self.extensions)}"
+            *others, last = (extension.lstrip(".").upper() for extension in self.extensions)
+            names = f"{', '.join(others)} or {last}" if others else last
+            return f"the field takes only {names} files"
         return None
 
     def find_size_problem(self, size: int) -> str | None:

@@ -35,6 +35,7 @@ if TYPE_CHECKING:
 
 _BULK_RUNS_PATH = re.compile(r"/api/v2/dags/([^/]+)/dagRuns$")
 _RUN_PATH = re.compile(r"/api/v2/dags/([^/]+)/dagRuns/([^/]+)$")
+_MARKED_PATH = re.compile(r"/api/v2/dags/[^/]+/dagRuns/([^/]+)")
 #: Marking a run sets the state of these task instances, and skips the ones that have not started.
 _ACTIVE_STATES = ("running", "deferred", "awaiting_input", "up_for_reschedule")
 
@@ -65,6 +66,16 @@ async def guard_state_changes(
                     await JSONResponse({"detail": reason}, 403)(scope, receive, send)
                     return
         await app(scope, receive, send)
+    if is_patch and dag_id in KNOWN_DAGS and (marked_run := _MARKED_PATH.search(scope["path"])):
+        await run_in_threadpool(_remove_unused_uploads, guard, dag_id, marked_run[1])
+
+
+def _remove_unused_uploads(guard: _Guard, dag_id: str, run_id: str) -> None:
+    """A marked task does not run again to close its request."""
+    from airflow_handoff.server.services import unused_uploads
+
+    if guard.user is not None:
+        unused_uploads.remove_unused_uploads(dag_id, run_id)
 
 
 async def _marks_success(request: Request) -> bool:

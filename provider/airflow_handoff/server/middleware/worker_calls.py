@@ -29,7 +29,7 @@ from airflow_handoff.hitl.delivery.revocations import decode_users_key
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange, replay_body, transform_response
 from airflow_handoff.server.pages.request import stages
-from airflow_handoff.server.services import object_reads, request_files
+from airflow_handoff.server.services import object_reads, request_files, unused_uploads
 from airflow_handoff.server.services.audit import recording
 from airflow_handoff.server.services.request import is_handled_by_handoff
 from airflow_handoff.server.services.tasks import (
@@ -183,6 +183,8 @@ def _store_pushed_value(record: RequestRecord, key: str, value: Any) -> None:
         request_files.archive_pushed_file(record, key.removeprefix(XCom.FILE), value)
     elif key != XCom.RUN_NOTE:
         recording.record_outcome(record, value)
+        if is_handled_by_handoff(record):
+            unused_uploads.remove_unused_uploads(record.dag_id, record.run_id, record.task_key)
     # Airflow 3.4 lets a task replace the note but not read it, which would lose what users wrote.
     elif is_handled_by_handoff(record):
         _append_run_note(record, value)

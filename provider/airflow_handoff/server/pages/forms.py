@@ -7,6 +7,7 @@ import contextlib
 import hashlib
 import hmac
 import json
+import logging
 import zlib
 from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
@@ -27,6 +28,8 @@ if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
     from airflow_handoff._store.records import RequestRecord
     from airflow_handoff.server.services.users.identity import SignedUser
+
+log = logging.getLogger(__name__)
 
 #: The lifetime of a CSRF token, in seconds.
 TOKEN_LIFETIME_SECONDS = 24 * 3600
@@ -75,6 +78,10 @@ async def open_form(request: Request) -> AsyncIterator[tuple[FormData, dict[str,
         parts = await request.form(max_files=_MAX_FILES, max_fields=_MAX_FIELDS)
     except (ValueError, ClientDisconnect):
         raise ApiError(400, "The form is incomplete or damaged. Send it again.") from None
+    except OSError as error:
+        log.error("Could not keep an uploaded file in the temporary directory: %s", error)
+        text = "Nothing was saved, because the server has no room for your file now. Try again later."
+        raise ApiError(503, text, retry_after=10, code="file_store") from error
     try:
         fields = [(name, part) for name, part in parts.multi_items() if isinstance(part, str)]
         if sum(len(name) + len(text) for name, text in fields) > MAX_BODY_BYTES:

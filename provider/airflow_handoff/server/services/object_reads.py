@@ -6,7 +6,7 @@ import logging
 from functools import partial
 
 from airflow_handoff._airflow.plugin_calls import FileCheck
-from airflow_handoff._store import objects
+from airflow_handoff._store import directories, objects, variables
 from airflow_handoff._store.read_pool import DEADLINE_SECONDS, ReadPool
 from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.hitl.files import HEAD_BYTES, OBJECT_LIMITS, File
@@ -37,20 +37,36 @@ def read_object(task_key: TaskKey, file: File, head_sha256: str | None = None) -
     key = objects.ObjectKey(task_key.dag_id, task_key.run_id, file.sha256)
     size = HEAD_BYTES if head_sha256 else _limit_size(file.size)
     try:
-        return _POOL.run_read(partial(objects.read_object, key, size, head_sha256), DEADLINE_SECONDS)
+        return _POOL.run_read(partial(_read_if_mounted, key, size, head_sha256), DEADLINE_SECONDS)
     except objects.StoreUnavailable as error:
         log.error("Could not read an attachment of %s: %s", task_key, error)
         raise StoreOutage from error
 
 
-def write_object(task_key: TaskKey, file: File, content: bytes) -> None:
-    """Store an uploaded file.
+def _read_if_mounted(key: objects.ObjectKey, size: int, head_sha256: str | None = None) -> bytes | None:
+    content = objects.read_object(key, size, head_sha256)
+    if content is None:
+        directories.require_mounted(variables.read_from_database)
+    else:
+        directories.record_use()
+    return content
+
+
+def _write_if_mounted(key: objects.ObjectKey, content: bytes) -> bool:
+    directories.require_mounted(variables.read_from_database, will_write=True)
+    was_missing = objects.write_if_missing(key, content)
+    directories.record_use()
+    return was_missing
+
+
+def write_object(task_key: TaskKey, file: File, content: bytes) -> bool:
+    """Store an uploaded file, and return whether the store certainly did not have it.
 
     :raises StoreOutage: If the store fails or is too slow.
     """
     key = objects.ObjectKey(task_key.dag_id, task_key.run_id, file.sha256)
     try:
-        _WRITE_POOL.run_read(partial(objects.write_if_missing, key, content), _WRITE_DEADLINE_SECONDS)
+        return _WRITE_POOL.run_read(partial(_write_if_mounted, key, content), _WRITE_DEADLINE_SECONDS)
     except objects.StoreUnavailable as error:
         log.error("Could not store a file that was uploaded to %s: %s", task_key, error)
         raise StoreOutage from error
@@ -61,7 +77,7 @@ def read_back(record: RequestRecord, sha256: str, size: int, timeout: float) -> 
     key = objects.ObjectKey(record.dag_id, record.run_id, sha256)
 
     def is_intact() -> bool:  # A late result must not keep the content in memory.
-        return objects.read_object(key, _limit_size(size)) is not None
+        return _read_if_mounted(key, _limit_size(size)) is not None
 
     try:
         if _POOL.run_read(is_intact, min(timeout, DEADLINE_SECONDS), key=(record.ti_id, sha256)):

@@ -16,6 +16,7 @@ from starlette.requests import ClientDisconnect, Request
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl.fields.files import FileType
 from airflow_handoff.hitl.fields.schema import list_file_fields
+from airflow_handoff.hitl.file_types import find_other_type
 from airflow_handoff.hitl.uploads import Upload, clean_name
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.limits import set_body_limit
@@ -67,10 +68,17 @@ def authorize_upload(user: BaseUser | SignedUser, task_key: TaskKey) -> Access:
 
 
 async def receive_upload(
-    user: BaseUser | SignedUser, task_key: TaskKey, field_name: str, name: str, read_content: ContentReader
+    user: BaseUser | SignedUser,
+    task_key: TaskKey,
+    field_name: str,
+    name: str,
+    read_content: ContentReader,
+    *,
+    is_answering: bool,
 ) -> Upload:
     """Check, read and store a file. Nothing is read for a user who may not answer.
 
+    :param is_answering: Whether the user is sending an answer, and has not only chosen the file.
     :raises ApiError: If it is not accepted.
     """
     name = clean_name(name)
@@ -83,12 +91,15 @@ async def receive_upload(
         content = await read_content(kind)
         if problem := kind.find_size_problem(len(content)):
             raise ApiError(413 if content else 400, describe_refusal(name, problem))
+        if other_type := find_other_type(name, content):
+            raise ApiError(400, describe_refusal(name, f"it is {other_type}, and not what its name says"))
         try:
             async with turns.storing:
                 return await run_in_threadpool(_store_upload, access, str(user.get_name()), name, content)
         except object_reads.StoreOutage as error:
-            submission = Submission(user, (), {field_name: name}, "upload")
-            await AnswerService.from_settings().turn_away(access.request, submission, error)
+            if is_answering:
+                submission = Submission(user, (), {field_name: name}, "upload")
+                await AnswerService.from_settings().turn_away(access.request, submission, error)
             raise
 
 
@@ -107,7 +118,9 @@ async def receive_raw_upload(
             raise ApiError(400, "The upload was interrupted.") from None
         return buffer.getvalue()
 
-    return await receive_upload(user, task_key, field_name, name, read_body)
+    # A page uploads a file as soon as it is chosen. A client of the REST API does that to answer.
+    is_answering = not request.scope["path"].endswith("/file") or "handoff-answering" in request.headers
+    return await receive_upload(user, task_key, field_name, name, read_body, is_answering=is_answering)
 
 
 def describe_refusal(name: str, problem: str) -> str:
@@ -135,7 +148,7 @@ def _store_upload(access: Access, username: str, name: str, content: bytes) -> U
     ):
         problem = f"you have {MAX_UNUSED_UPLOADS} unsent files for this request. Choose one of those again"
         raise ApiError(400, describe_refusal(name, problem), code="too_many_uploads")
-    object_reads.write_object(record.task_key, upload, content)
+    is_first = object_reads.write_object(record.task_key, upload, content)
     if is_new:
-        own_uploads.record_upload(access, upload, username)
+        own_uploads.record_upload(access, upload, username, is_first=is_first)
     return upload

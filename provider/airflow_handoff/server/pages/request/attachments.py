@@ -14,7 +14,7 @@ from airflow_handoff.hitl.presentation.field_changes import BEFORE_FILE_NAME
 from airflow_handoff.hitl.presentation.prose import Prose, describe_whitespace
 from airflow_handoff.hitl.presentation.text import reveal_invisible
 from airflow_handoff.hitl.presentation.unified_diff import DIFF_FILE_NAME, parse_hunks
-from airflow_handoff.hitl.question import APPROVE, REJECT
+from airflow_handoff.hitl.question import APPROVE
 from airflow_handoff.hitl.uploads import Upload
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages.request import media
@@ -36,6 +36,7 @@ class Preview(NamedTuple):
 
     :param position: Its index among the request's attachments.
     :param is_unavailable: Whether its store does not work at the moment.
+    :param is_unsent: Whether the user has chosen it, and no answer has named it yet.
     :param has_other_encoding: Whether it looks like text, but is not UTF-8.
     :param viewer: ``image``, ``pdf``, ``audio`` or ``video``, if the browser displays it.
     :param lines: The first lines of a text, each with its CSS class. Prose is one item.
@@ -48,6 +49,7 @@ class Preview(NamedTuple):
     position: int
     is_missing: bool = False
     is_unavailable: bool = False
+    is_unsent: bool = False
     has_other_encoding: bool = False
     viewer: str = ""
     lines: Sequence[tuple[str, str]] = ()
@@ -81,21 +83,18 @@ class PlacedFiles(NamedTuple):
 
 def find_file_problem(previews: Sequence[Preview], options: Sequence[str], *, lacks_rows: bool) -> str | None:
     """Return what to say beside the buttons if the table or an attachment cannot be read."""
-    action = "approved" if APPROVE in options else "answered"
-    missing_names = [f"“{preview.name}”" for preview in previews if preview.is_missing]
+    names = [f"“{preview.name}”" for preview in previews if preview.is_missing]
     if lacks_rows:
-        missing_names.append("its table")
-    if missing_names:
-        remedy = "reject the request, or clear its task" if REJECT in options else "clear the task"
-        if any(preview.is_missing and preview.is_uploaded for preview in previews):
-            remedy = "clear the task that received the file, with its downstream tasks,"
-        return (
-            f"This request cannot be {action}, because {join_with_and(missing_names)} cannot be read. Have "
-            f"the store checked. Only after a loss, {remedy} to ask again."
-        )
-    if any(preview.is_unavailable for preview in previews):
-        return f"This request cannot be {action} now, because the storage for its attachments is unavailable."
-    return None
+        names.append("its table")
+    if not names and any(preview.is_unavailable for preview in previews):
+        names.append("the attachments")
+    if not names:
+        return None
+    action = "approve" if APPROVE in options else "answer"
+    return (
+        f"You cannot {action} now, because {join_with_and(names)} cannot be opened. "
+        "If this lasts, tell an administrator."
+    )
 
 
 def build_previews(

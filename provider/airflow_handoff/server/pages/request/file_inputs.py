@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
+from urllib.parse import unquote
 
 from starlette.concurrency import run_in_threadpool
 from starlette.datastructures import UploadFile
@@ -67,10 +69,11 @@ async def store_files(
         return form_data, build_outdated_error(request)
     fields = form_data.multi_items()
     first_error = None
+    is_answering = {"add", "go", "download"}.isdisjoint(form_data)
     for control_id, field_name in form.file_fields.items():
         if file := files.get(f"{control_id}-file"):
             try:
-                upload = await _store_file(user, task_key, field_name, file)
+                upload = await _store_file(user, task_key, field_name, file, is_answering=is_answering)
             except ApiError as error:
                 first_error = first_error or error
                 continue
@@ -83,9 +86,13 @@ async def store_files(
 
 
 async def _store_file(
-    user: BaseUser | SignedUser, task_key: TaskKey, field_name: str, file: UploadFile
+    user: BaseUser | SignedUser, task_key: TaskKey, field_name: str, file: UploadFile, *, is_answering: bool
 ) -> Upload:
     async def read_content(kind: FileType) -> bytes:
         return await file.read(kind.max_bytes + 1)
 
-    return await uploads.receive_upload(user, task_key, field_name, file.filename or "", read_content)
+    # Browsers escape only these characters, and not the percent sign itself.
+    name = re.sub("%22|%0D|%0A", lambda match: unquote(match[0]), file.filename or "")
+    return await uploads.receive_upload(
+        user, task_key, field_name, name, read_content, is_answering=is_answering
+    )

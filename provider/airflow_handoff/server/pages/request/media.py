@@ -5,13 +5,20 @@ from __future__ import annotations
 import codecs
 import re
 from collections.abc import Mapping
+from typing import TYPE_CHECKING
 
 from starlette.responses import Response
 
+from airflow_handoff.hitl.file_types import find_other_type
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages.request import content
 from airflow_handoff.server.services import request_files
+from airflow_handoff.server.services.answers import own_uploads
 from airflow_handoff.server.services.request import StoredRequest
+
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
+    from airflow_handoff.server.services.users.identity import SignedUser
 
 PDF = "application/pdf"
 #: The first bytes of each type. Never add one that can run scripts in Airflow's origin, such as SVG.
@@ -53,7 +60,7 @@ def needs_trailer(head: bytes) -> bool:
 def _is_pdf_with_leading_bytes(data: bytes, name: str) -> bool:
     """Require two of three signs, because a text can quote a header and an archive can contain a PDF."""
     header = _PDF_HEADER.search(data[:_PDF_MARGIN_BYTES])
-    if header is None:
+    if header is None or find_other_type(".pdf", data):
         return False
     leading_bytes = data[: header.start()].removeprefix(codecs.BOM_UTF8)
     starts_blank = not leading_bytes.strip(b"\0\t\n\f\r ")
@@ -64,12 +71,21 @@ def _is_pdf_with_leading_bytes(data: bytes, name: str) -> bool:
     return has_extension and has_trailer
 
 
-def serve_attachment(request: StoredRequest, sha256: str, request_headers: Mapping[str, str]) -> Response:
+def serve_attachment(
+    request: StoredRequest,
+    sha256: str,
+    request_headers: Mapping[str, str],
+    user: BaseUser | SignedUser | None = None,
+) -> Response:
     """Return an attachment for display, or as a download if it has another type.
 
     This blocks. The caller must check that the user may read the request's page.
+
+    :param user: Who may also open the files that they have uploaded, but not sent.
     """
     attachments = [*content.read_request_files(request).attachments, *request.list_replaced_uploads()]
+    if user is not None and all(file.sha256 != sha256 for file in attachments):
+        attachments += own_uploads.read_openable_uploads(request, user)
     file = next((file for file in attachments if file.sha256 == sha256), None)
     if file is None:
         raise ApiError(404, "The request does not have this file. Reload the request.")

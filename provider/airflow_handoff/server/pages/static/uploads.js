@@ -5,6 +5,8 @@
   const page = JSON.parse(form.dataset.uploads);
   const create = (tag, properties) => Object.assign(document.createElement(tag), properties);
   const createButton = (textContent, onclick) => create("button", { type: "button", className: "link", textContent, onclick });
+  const createHeldNote = () => create("strong", { className: "held", role: "alert", textContent: "Your answer was not sent because of this file. " });
+  let latestInput = null;
 
   function readReason({ status, responseText }) {
     if (status === 0) return "Airflow cannot be reached. Choose the file again.";
@@ -17,6 +19,33 @@
     }
   }
 
+  function removeFromNotice(id) {
+    const notice = document.querySelector("#notice");
+    const links = notice?.querySelectorAll(`a[href="#${id}"]`) ?? [];
+    links.forEach((link) => (link.closest("li") ?? link).remove());
+    if (links.length && !notice.querySelector("li")) notice.remove();
+  }
+
+  // The server renders the page for the current input. Its files replace those of this one.
+  async function showChosenFiles() {
+    const selectors = [".pane", "section.files[aria-label=Files]"];
+    const parts = selectors.map((selector) => document.querySelector(selector));
+    if (!parts.some(Boolean)) return;
+    for (const part of parts) part?.style.setProperty("visibility", "hidden");
+    const body = latestInput = new URLSearchParams([...new FormData(form), ["go", "back"]]);
+    const html = await fetch(page.action, { method: "POST", body }).then((reply) => reply.text()).catch(() => "");
+    if (body !== latestInput) return;
+    const next = new DOMParser().parseFromString(html, "text/html");
+    if (!next.querySelector("form[data-uploads]")) return;
+    const nextParts = selectors.map((selector) => next.querySelector(selector));
+    // If a file has moved between the pane and the list, it takes the place that this page has.
+    const moved = nextParts.filter((part, index) => part && !parts[index]);
+    parts.forEach((part, index) => {
+      part?.replaceChildren(...nextParts[index]?.childNodes ?? [], ...moved.splice(0).flatMap((other) => [...other.childNodes]));
+      part?.style.removeProperty("visibility");
+    });
+  }
+
   function enhance(box) {
     const [stored, picker] = ["hidden", "file"].map((type) => box.querySelector(`[type=${type}]`));
     const chosen = box.querySelector(".chosen");
@@ -24,36 +53,43 @@
     const obstacle = create("p", { className: "obstacle", tabIndex: -1 });
     const announcement = create("span", { className: "visually-hidden", role: "status" });
     let running = null;
+    // A file that was not stored because of an outage.
+    let postponed = null;
     box.append(create("span", { className: "soft drop-hint", textContent: "or drop a file here" }), obstacle, announcement);
     picker.removeAttribute("name");
 
     function reset() {
       running?.abort();
+      postponed = null;
       obstacle.replaceChildren();
     }
 
     function refuse(reason) {
       const label = stored.value ? "Keep the earlier file" : "Dismiss";
       const dismiss = createButton(label, () => { reset(); picker.focus(); });
-      obstacle.replaceChildren(create("span", { className: "error", role: "alert", textContent: reason }), " ", dismiss);
+      obstacle.replaceChildren(...obstacle.querySelectorAll(".held"), create("span", { className: "error", role: "alert", textContent: reason }), " ", dismiss);
     }
 
     function accept(text) {
       reset();
-      const { name } = JSON.parse(text);
-      chosen.querySelector("bdi").textContent = announcement.textContent = `${name} is ready to be sent.`;
+      const { name, sha256 } = JSON.parse(text);
+      announcement.textContent = `${name} is ready to be sent.`;
+      const link = create("a", { href: `${page.url}&sha256=${sha256}`, target: "_blank", textContent: name });
+      chosen.querySelector("bdi").replaceChildren(link, " is ready to be sent.");
       chosen.hidden = false;
       const field = box.closest(".field");
       field.classList.remove("invalid");
       field.querySelectorAll(".error").forEach((error) => error.remove());
       picker.removeAttribute("aria-invalid");
+      removeFromNotice(picker.id);
       stored.value = text;
       const remove = chosen.querySelector("input");
       if (remove) remove.checked = false;
       for (const input of [stored, remove]) input?.dispatchEvent(new Event("input", { bubbles: true }));
+      showChosenFiles();
     }
 
-    function upload(files) {
+    function upload(files, isAnswering = false) {
       const [file] = files;
       if (!file) return;
       reset();
@@ -70,13 +106,18 @@
       call.onload = call.onerror = () => {
         if (call.status === 200 && call.getResponseHeader("content-type") === "application/json") accept(call.responseText);
         else refuse(readReason(call));
+        if (call.status === 503) postponed = file;
       };
       call.open("POST", url);
       call.setRequestHeader("content-type", "application/octet-stream");
       if (form.elements.token) call.setRequestHeader("handoff-link", form.elements.token.value);
+      if (isAnswering) call.setRequestHeader("handoff-answering", "true");
       call.send(file);
     }
 
+    // Trying again also tells the server that this user wants to answer, so that no timeout overrules them.
+    obstacle.addEventListener("answerheld", () => postponed && upload([postponed], true));
+    chosen.addEventListener("change", showChosenFiles);
     picker.addEventListener("change", () => {
       upload([...picker.files]);
       picker.value = "";
@@ -96,6 +137,8 @@
     if (!obstacle || event.target !== form || event.submitter?.formNoValidate) return;
     event.preventDefault();
     event.stopImmediatePropagation();
+    obstacle.dispatchEvent(new Event("answerheld"));
+    if (!obstacle.querySelector(".held")) obstacle.prepend(createHeldNote());
     obstacle.focus();
   }
 

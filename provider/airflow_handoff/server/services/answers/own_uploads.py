@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._schema import entries
 from airflow_handoff._store import attempts, audit_log
@@ -13,21 +13,34 @@ from airflow_handoff.hitl.request_uploads import list_request_uploads
 from airflow_handoff.hitl.uploads import Upload, describe_excess, find_uploads
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.audit import reading, snapshots, submitted_values
-from airflow_handoff.server.services.users.access import Access
+from airflow_handoff.server.services.request import StoredRequest
+from airflow_handoff.server.services.users.access import Access, Viewer
+
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
+    from airflow_handoff.server.services.users.identity import SignedUser
 
 _MAX_ENTRIES = 5_000
 
 
-def record_upload(access: Access, upload: Upload, username: str) -> None:
+def record_upload(access: Access, upload: Upload, username: str, *, is_first: bool) -> None:
     """Note that a user has stored a file."""
     user = entries.User(id=access.respondent.id, name=access.respondent.name)
-    details = entries.Uploaded(respondent=user, file=snapshots.to_stored_file(upload))
+    details = entries.Uploaded(respondent=user, file=snapshots.to_stored_file(upload), is_first=is_first)
     audit_log.append_entry(details, access.request.record, username)
 
 
 def read_own_uploads(access: Access) -> set[Upload]:
     """Return what the user has uploaded since the task was last cleared."""
     return set(find_uploads([dict(details.file) for details in _read_own_entries(access, entries.Uploaded)]))
+
+
+def read_openable_uploads(request: StoredRequest, user: BaseUser | SignedUser) -> set[Upload]:
+    """Return what the user has uploaded, for as long as they may answer."""
+    if not request.is_pending:
+        return set()
+    access = Viewer(user).check_access(request)
+    return read_own_uploads(access) if access.denial is None else set()
 
 
 def read_sent_uploads(access: Access) -> set[Upload]:
