@@ -6,6 +6,7 @@
 #              form with one value and its description, and Approve as its default. The user ada answers.
 # strict:      Not set by default, which is the same as true.
 # catches:     Whether the function ignores errors and continues with the next question.
+# chooses:     The option of every answer. The default is Approve.
 # times_out:   Whether timeouts give the answers, instead of a user.
 # upgraded:    Whether the first run was made by a release that recorded no digests ("none"), or none of the form's
 #              values ("text").
@@ -51,6 +52,10 @@ subject-changes: &subject
   used: []
   waits: A
   asked_again: 1
+rejected-amount-changes: {<<: *subject, chooses: Reject}
+approved-subject-is-reworded:
+  <<: *subject
+  runs: [[{subject: "Pay Acme?", body: A}], [{subject: "Pay Acme Ltd?", body: A}]]
 another-subject-never-gets-the-answer: {<<: *subject, strict: false}
 initial-value-changes: &value
   runs: [[{body: A, value: 1}], [{body: A, value: 2}]]
@@ -175,10 +180,24 @@ limit-is-raised: &unread
 limit-is-raised-allowed: &warned {<<: *unread, strict: false, error: null, ask: {error: no longer asked}}
 unread-answer-of-an-earlier-release: {<<: *warned, strict: null, upgraded: none}
 last-item-leaves-the-list: {<<: *unread, runs: [[A, B], [A, B], [A]], used: [A]}
-first-question-vanishes: &vanished
-  runs: [[{subject: "Exceed the limit?", body: A, options: [Approve, Never]}, B], [B]]
+rejected-question-vanishes: &vanished
+  runs: [[{subject: "Exceed the limit?", body: A}, B], [B]]
+  chooses: Reject
   used: []
   error: Exceed the limit?
+rejected-question-never-vanishes: {<<: *vanished, strict: false}
+question-that-a-timeout-rejects-vanishes: {<<: *vanished, times_out: true}
+question-of-an-earlier-release-vanishes: {<<: *vanished, upgraded: text}
+any-option-but-approve-can-be-a-rejection:
+  <<: *vanished
+  runs:
+    - [{subject: "Exceed the limit?", body: A, options: [Approve, Never]}]
+    - [{body: B, options: [Approve, Never]}]
+  chooses: Never
+approved-question-with-other-options-vanishes:
+  <<: *vanished
+  runs: [[{subject: "Exceed the limit?", body: A, options: [Approve, Never]}, B], [B]]
+  chooses: Approve
 reordered-questions-name-the-remedy: {<<: *vanished, error: ask before you start them}
 vanished-question-cannot-be-ignored: {<<: *vanished, catches: true}
 

@@ -229,8 +229,11 @@ func (r *replay) advance(asked call) int {
 // mayBeChangedLatest reports whether a call can be a new version of the question just answered, which has this index.
 func (r *replay) mayBeChangedLatest(index int, asked call) bool {
 	answer := r.readRecord(index)
-	// Steps such as "Fix the file" and "Upload the rates" all have the same option.
-	if answer.hasOneOption() && dropDigits(answer.subject) != dropDigits(asked.subject) {
+	// Steps such as "Fix the file" and "Upload the rates" all have the same option. And if another question replaced
+	// one that was not approved, its approval would overrule that answer.
+	isApproved := slices.Equal(listChosenOptions(answer.event), []string{"Approve"})
+	mayBeReworded := (isApproved || asked.isOnlyQuestion) && !answer.hasOneOption()
+	if !mayBeReworded && dropDigits(answer.subject) != dropDigits(asked.subject) {
 		return false
 	}
 	hasSameOptions := answer.Digest == "" || slices.Equal(answer.Options, asked.Options)

@@ -12,6 +12,7 @@ from typing import Any, TypedDict
 
 from airflow_handoff._schema import formats
 from airflow_handoff.hitl.digest import hash_value
+from airflow_handoff.hitl.question import APPROVE
 
 _EXACT_COPY_KEY = "conversation"
 #: The resume argument in which 0.11 and 0.12 stored the questions of each finished ``once``.
@@ -291,8 +292,11 @@ def may_be_same_question(recorded: QuestionRecord, current: QuestionRecord) -> b
         return True
     if is_named(recorded) or is_named(current):
         return False
-    # Steps such as "Fix the file" and "Upload the rates" all have the same option.
-    if has_one_option(recorded) and _drop_digits(recorded["name"]) != _drop_digits(current["name"]):
+    # Steps such as "Fix the file" and "Upload the rates" all have the same option. And if another question
+    # replaced one that was not approved, its approval would overrule that answer.
+    is_approved = list((recorded["answer"] or {}).get("chosen_options", ())) == [APPROVE]
+    may_be_reworded = is_approved and not has_one_option(recorded)
+    if not may_be_reworded and _drop_digits(recorded["name"]) != _drop_digits(current["name"]):
         return False
     return (recorded["options"], recorded["fields"]) == (current["options"], current["fields"])
 

@@ -271,8 +271,11 @@ impl Replay {
         let answer = &self.answers[index];
         let (before, now) = (&answer.content, &call.content);
         let drop_digits = |subject: &str| subject.replace(|char: char| char.is_ascii_digit(), "");
-        // Steps such as "Fix the file" and "Upload the rates" all have the same option.
-        if answer.has_one_option() && drop_digits(&answer.subject) != drop_digits(&call.subject) {
+        // Steps such as "Fix the file" and "Upload the rates" all have the same option. And if another
+        // question replaced one that was not approved, its approval would overrule that answer.
+        let is_approved = answer.list_chosen_options() == ["Approve"];
+        let may_be_reworded = (is_approved || call.is_only_question) && !answer.has_one_option();
+        if !may_be_reworded && drop_digits(&answer.subject) != drop_digits(&call.subject) {
             return false;
         }
         let has_same_options = before.digest.is_empty() || before.options == now.options;

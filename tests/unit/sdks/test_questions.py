@@ -21,6 +21,7 @@ EXAMPLES = yaml.safe_load((Path(__file__).resolve().parents[3] / "sdks" / "quest
 DEFAULTS = {
     "strict": None,
     "catches": False,
+    "chooses": "Approve",
     "upgraded": None,
     "error": None,
     "waits": None,
@@ -43,7 +44,7 @@ def complete_questions(questions):
 def build_answer(example):
     is_timeout = example.get("times_out", False)
     user = {"id": "ada", "name": "ada"}
-    return build_event("Approve", user=None if is_timeout else user, timedout=is_timeout)
+    return build_event(example["chooses"], user=None if is_timeout else user, timedout=is_timeout)
 
 
 def check_requests(example, requests):
@@ -73,7 +74,7 @@ def test_ask(name):
             try:
                 form = {"value": Param(item.pop("value"), description=item.pop("description"))}
                 users = item.pop("users") or None
-                ask(**item, assigned_users=users, form=form, defaults=["Approve"])
+                ask(**item, assigned_users=users, form=form, defaults=[example["chooses"]])
             except QuestionsChanged:
                 if example["catches"]:
                     continue
@@ -113,7 +114,7 @@ def run_program(program, example, questions, previous_report=None):
     changes = {"should_retry": True}
     if previous_report:
         changes["next_method"] = previous_report["next_method"]
-        event = {"chosen_options": ["Approve"], "timedout": example.get("times_out", False)}
+        event = {"chosen_options": [example["chooses"]], "timedout": example.get("times_out", False)}
         event["responded_by_user"] = {"id": "ada", "name": "ada"}
         changes["next_kwargs"] = {**previous_report["next_kwargs"], "event": event}
     holdings = Holdings(xcoms={"script": {"return_value": script}})

@@ -211,8 +211,10 @@ class Replay:
     def _may_be_changed_latest(self, index: int, subject: str, content: dict[str, Any]) -> bool:
         """Return whether a question can be a new version of the one just answered, which has this index."""
         answer = self.answers[index]
-        # Steps such as "Fix the file" and "Upload the rates" all have the same option.
-        if _has_one_option(answer) and _drop_digits(answer["subject"]) != _drop_digits(subject):
+        # Steps such as "Fix the file" and "Upload the rates" all have the same option. And if another
+        # question replaced one that was not approved, its approval would overrule that answer.
+        may_be_reworded = answer["event"].get("chosen_options") == ["Approve"] and not _has_one_option(answer)
+        if not may_be_reworded and _drop_digits(answer["subject"]) != _drop_digits(subject):
             return False
         is_similar = answer["subject"] == subject or _agrees(answer, content, "options", "fields")
         return is_similar and index == len(self.answers) - 1
