@@ -17,15 +17,26 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._supervisor.replies import RequestForwarder
+from airflow_handoff._supervisor.xcom_calls import keep_unknown_classes
 
 if TYPE_CHECKING:
     from multiprocessing.connection import Connection
 
+#: Takes a forwarder, a function and its arguments. It returns the result or raises ``BackendError``.
+BackendCaller = Callable[..., Any]
 _POLL_SECONDS = 0.2
 
 
 class BackendError(Exception):
     """Raised when a backend raises, exits, or is still busy when the task is terminated."""
+
+
+def call_in_this_process(forward: RequestForwarder, function: Callable[..., Any], *arguments: Any) -> Any:
+    """Call the backend in a Python task, whose process has its own channel to the supervisor."""
+    try:
+        return function(*arguments)
+    except Exception as error:
+        raise BackendError(f"{type(error).__name__}: {error}") from error
 
 
 class BackendProcess:
@@ -101,6 +112,7 @@ def _serve_calls(channel: Connection, worker_pid: int, team_name: str | None) ->
     _detach_from_worker(channel, worker_pid)
     from airflow.sdk.execution_time import context, task_runner
 
+    keep_unknown_classes()
     if team_name:
         context.set_current_team_name(team_name)
     task_runner.SUPERVISOR_COMMS = _ParentComms(channel)  # type: ignore[assignment]

@@ -10,12 +10,10 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import logging
 import os
 import signal
 from collections.abc import Callable, Iterator, Mapping
 from datetime import UTC, datetime
-from types import SimpleNamespace
 from typing import Any
 
 import structlog
@@ -24,8 +22,9 @@ from airflow.sdk.execution_time import task_runner as _runner
 from airflow.sdk.log import mask_secret
 from pydantic import BaseModel, TypeAdapter, ValidationError
 
-from airflow_handoff._schema.keys import bypasses_xcom_backend
+from airflow_handoff._supervisor.backend_process import call_in_this_process
 from airflow_handoff._supervisor.config import get_custom_xcom_backend, get_state_store_backend
+from airflow_handoff._supervisor.logs import build_log_writer
 from airflow_handoff._supervisor.lookups import Lookups, get_secrets_team
 from airflow_handoff._supervisor.masking import mask_json_forms, mask_secrets
 from airflow_handoff._supervisor.replies import (
@@ -36,17 +35,14 @@ from airflow_handoff._supervisor.replies import (
     convert_validation_error,
     sanitize_request_body,
 )
+from airflow_handoff._supervisor.xcoms import XComBackend
+from airflow_handoff.compat.envelopes import import_serde
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_RAW_NEXT_KWARGS
 from airflow_handoff.wire.ending import TERMINAL_TYPE_NAMES
 
 __all__ = ["TaskBridge", "amend_terminal_message", "build_startup_details", "deserialize_value"]
 
 _UNSUPPORTED_REQUESTS = frozenset({"ResendLoggingFD"})
-_BACKEND_BYPASS_WARNING = (
-    "The program bypasses the XCom backend {}. "
-    "Only a return value without dates, decimals or other Python objects is stored through it."
-)
-_LEVELS = {10: "debug", 20: "info", 30: "warning", 40: "error", 50: "critical"}
 
 
 @functools.cache
@@ -63,18 +59,20 @@ class TaskBridge:
     """
 
     def __init__(self, ti: Any, dag_run: Any) -> None:
-        self.log_message: LogWriter = _build_log_writer()
+        self.log_message: LogWriter = build_log_writer([structlog.get_logger()])
         #: The most recent HITL request.
         self.last_hitl_request: dict[str, Any] = {}
         self._lookups = Lookups(self.log_message)
         self._lookups.team_name = get_secrets_team(dag_run)
-        self._has_pushed = False
         self._forward: RequestForwarder = self._forward_request
+        if backend_name := get_custom_xcom_backend():
+            xcom_backend = XComBackend(backend_name, ti, self.log_message, call_in_this_process)
+            self._forward = functools.partial(xcom_backend.answer_request, forward=self._forward)
         if backend_name := get_state_store_backend():
             from airflow_handoff._supervisor.state_stores import StateBackend  # Needs Airflow 3.3.
 
-            backend = StateBackend(backend_name, ti, self.log_message)
-            self._forward = functools.partial(backend.answer_request, forward=self._forward_request)
+            backend = StateBackend(backend_name, ti, self.log_message, call_in_this_process)
+            self._forward = functools.partial(backend.answer_request, forward=self._forward)
 
     def parse_request(self, body: dict[str, Any]) -> Any:
         """
@@ -92,11 +90,6 @@ class TaskBridge:
 
     def answer_request(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> RuntimeReply:
         """Handle a request. Errors are returned as replies."""
-        is_first_push = type(model).__name__ == "SetXCom" and not self._has_pushed
-        if is_first_push and not bypasses_xcom_backend(model.key):
-            self._has_pushed = True
-            if backend := get_custom_xcom_backend():
-                self.log_message(logging.WARNING, _BACKEND_BYPASS_WARNING.format(backend), {})
         return self._lookups.answer_request(model, self._forward)
 
     def _forward_request(self, model: Any) -> RuntimeReply:
@@ -113,8 +106,6 @@ class TaskBridge:
         try:
             with _block_timeout_alarm():
                 message = _runner.SUPERVISOR_COMMS.send(model)
-            if not bypasses_xcom_backend(getattr(model, "key", "")):
-                message = _resolve_xcom_references(message)
         except AirflowRuntimeError as error:
             return RuntimeReply(error=error.error.model_dump(mode="json"))
         except Exception as error:
@@ -137,28 +128,6 @@ def _drop_unsupported_fields(body: dict[str, Any]) -> dict[str, Any]:
     return body
 
 
-def _resolve_xcom_references(message: Any) -> Any:
-    """Resolve references stored by a custom XCom backend to their values."""
-    from airflow.sdk.bases.xcom import BaseXCom
-    from airflow.sdk.execution_time.xcom import XCom
-
-    def load_value(stored_xcom: Any) -> Any:
-        if stored_xcom.value is None:
-            return None
-        return serialize_value(XCom.deserialize_value(stored_xcom))
-
-    if XCom is BaseXCom:
-        return message
-    if isinstance(message, _comms.XComResult):
-        return message.model_copy(update={"value": load_value(message)})
-    if isinstance(message, _comms.XComSequenceIndexResult):
-        return message.model_copy(update={"root": load_value(SimpleNamespace(value=message.root))})
-    if isinstance(message, _comms.XComSequenceSliceResult):
-        values = [load_value(SimpleNamespace(value=reference)) for reference in message.root]
-        return message.model_copy(update={"root": values})
-    return message
-
-
 @contextlib.contextmanager
 def _block_timeout_alarm() -> Iterator[None]:
     """Block the ``execution_timeout`` alarm, which could leave a reply unread for the next request."""
@@ -167,30 +136,6 @@ def _block_timeout_alarm() -> Iterator[None]:
         yield
     finally:
         signal.pthread_sigmask(signal.SIG_SETMASK, previous_mask)
-
-
-def _build_log_writer() -> LogWriter:
-    """Return a function that writes to the task log at any level. The program filters its own records."""
-    configured_processors = structlog.get_config()["processors"]
-    processors = [
-        processor
-        for processor in configured_processors
-        if not isinstance(processor, structlog.processors.CallsiteParameterAdder)
-    ]
-    logger = structlog.wrap_logger(None, processors=processors, wrapper_class=structlog.BoundLogger)
-
-    def log_message(level: int, event: str, fields: Mapping[str, Any]) -> None:
-        log_fields = dict(fields)
-        if isinstance(log_fields.get("timestamp"), datetime):
-            log_fields["timestamp"] = log_fields["timestamp"].isoformat()
-        write = getattr(logger, _LEVELS.get(level, "info"))
-        try:
-            write(event, **log_fields)
-        except Exception:
-            with contextlib.suppress(Exception):
-                write(f"{event} {log_fields!r}")
-
-    return log_message
 
 
 # -- the start
@@ -206,7 +151,7 @@ def build_startup_details(
     :param resume_call: The method name and keyword arguments if the task is resuming, otherwise None.
     :param bindings: The task's arguments. The key is omitted if there are none.
     """
-    server_context = getattr(ti, "_ti_context_from_server", None)
+    server_context = ti._ti_context_from_server
     context: dict[str, Any] = {}
     if server_context is not None:
         context = server_context.model_dump()
@@ -284,17 +229,9 @@ def serialize_value(value: Any) -> Any:
     if isinstance(value, datetime):  # Airflow 3.1 uses a different datetime class.
         value = datetime.fromisoformat(value.isoformat())
     try:
-        return _import_serde().serialize(value)
+        return import_serde().serialize(value)
     except Exception:
         return str(value)
-
-
-def _import_serde() -> Any:
-    try:
-        from airflow.sdk import serde
-    except ImportError:  # Airflow 3.1
-        from airflow.serialization import serde  # type: ignore[attr-defined,no-redef]
-    return serde
 
 
 # -- the end
@@ -387,7 +324,7 @@ def deserialize_value(value: Any) -> Any:
 
             return BaseSerialization.deserialize(value)
         if "__classname__" in value:
-            return _import_serde().deserialize(value)
+            return import_serde().deserialize(value)
         return {key: deserialize_value(item) for key, item in value.items()}
     if isinstance(value, list):
         return [deserialize_value(item) for item in value]

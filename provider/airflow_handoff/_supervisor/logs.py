@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 import structlog
-from airflow.sdk._shared.logging.structlog import reconfigure_logger
 from airflow.sdk._shared.secrets_masker import redact
 from airflow.sdk.log import mask_logs
 
@@ -33,9 +32,14 @@ def build_log_writer(targets: Iterable[Any]) -> LogWriter:
 
 def _copy_logger(target: Any) -> Any:
     """Copy a logger for one task, without call site information and with faster masking."""
-    logger = reconfigure_logger(target, structlog.processors.CallsiteParameterAdder, level_override=0).bind()
-    logger._processors = [_build_masker() if step is mask_logs else step for step in logger._processors]
-    return logger
+    logger = target.bind()
+    processors = [
+        _build_masker() if step is mask_logs else step
+        for step in logger._processors
+        if not isinstance(step, structlog.processors.CallsiteParameterAdder)
+    ]
+    unfiltered_class: Any = structlog.make_filtering_bound_logger(0)
+    return unfiltered_class(logger._logger, processors, structlog.get_context(logger))
 
 
 def _build_masker() -> Callable[..., dict[str, Any]]:

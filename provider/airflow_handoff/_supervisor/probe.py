@@ -64,7 +64,6 @@ _CONSTANTS = (
 SUPERVISOR_API = (
     "airflow.sdk.execution_time.coordinator:BaseCoordinator.execute_task"
     "(what, dag_rel_path, bundle_info, client, logger, subprocess_logs_to_stdout)",
-    "airflow.sdk._shared.logging.structlog:reconfigure_logger(level_override)",
     "airflow.sdk.execution_time.schema:SchemaVersionMigrator._version_values",
     "airflow.sdk.log:mask_logs",
     "airflow.sdk._shared.secrets_masker:_secrets_masker",

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import logging
 import re
-from collections.abc import Callable
 from typing import Any
 from uuid import UUID
 
@@ -16,23 +15,13 @@ from airflow.sdk._shared.secrets_masker import redact
 from airflow.sdk.execution_time import context
 from airflow.sdk.state import AssetScope, BaseStoreBackend, TaskScope
 
-from airflow_handoff._supervisor.backend_process import BackendError
+from airflow_handoff._supervisor.backend_process import BackendCaller, BackendError
 from airflow_handoff._supervisor.replies import LogWriter, RequestForwarder, RuntimeReply, build_error_reply
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 Scope = TaskScope | AssetScope
-#: Takes a forwarder, a function and its arguments. It returns the result or raises ``BackendError``.
-BackendCaller = Callable[..., Any]
 
 _STATE_REQUEST = re.compile(r"(Get|Set|Delete|Clear)(Task|Asset)StateStore(?:ByName|ByUri)?")
-
-
-def call_in_this_process(forward: RequestForwarder, function: Callable[..., Any], *arguments: Any) -> Any:
-    """Call the backend in a Python task, whose process has its own channel to the supervisor."""
-    try:
-        return function(*arguments)
-    except Exception as error:
-        raise BackendError(f"{type(error).__name__}: {error}") from error
 
 
 class StateBackend:
@@ -45,9 +34,7 @@ class StateBackend:
     :param call_backend: Runs the code that uses the backend.
     """
 
-    def __init__(
-        self, name: str, ti: Any, log_message: LogWriter, call_backend: BackendCaller = call_in_this_process
-    ) -> None:
+    def __init__(self, name: str, ti: Any, log_message: LogWriter, call_backend: BackendCaller) -> None:
         self._name = name
         self._ti_id = str(ti.id)
         self._task_scope = _build_task_scope(ti)

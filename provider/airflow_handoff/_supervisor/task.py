@@ -140,12 +140,12 @@ class TaskSupervisor(ActivitySubprocess):
         self._lookups = Lookups(self.log_message)
         self.result_lengths = ResultLengths(workload.ti)
         self._backend_process = BackendProcess(keep_alive or self.keep_task_alive)
+        call_backend = self._backend_process.call_function
         self._xcom_backend: XComBackend | None = None
         if use_xcom_backend and (backend := get_custom_xcom_backend()):
-            self._xcom_backend = XComBackend(backend, workload.ti, self.log_message, self._backend_process)
+            self._xcom_backend = XComBackend(backend, workload.ti, self.log_message, call_backend)
         self._state_backend: StateBackend | None = None
         if backend := get_state_store_backend():
-            call_backend = self._backend_process.call_function
             self._state_backend = StateBackend(backend, workload.ti, self.log_message, call_backend)
 
     # -- start

@@ -1,4 +1,4 @@
-"""The calls of a custom XCom backend. They modify Airflow, so they run only in a ``BackendProcess``."""
+"""The calls of a custom XCom backend, in a ``BackendProcess`` or in the Python task that runs a program."""
 
 from __future__ import annotations
 
@@ -7,21 +7,19 @@ import functools
 from typing import Any, ClassVar
 
 from airflow_handoff.compat import decimals
+from airflow_handoff.compat.envelopes import import_serde
 from airflow_handoff.compat.versions import HAS_XCOM_COORDINATES
 
 
-@functools.cache
 def _resolve_backend() -> Any:
     from airflow.sdk.execution_time.xcom import resolve_xcom_backend
 
-    _keep_unknown_classes()
     return resolve_xcom_backend()  # type: ignore[no-untyped-call]
 
 
 def load_values(key: str, rows: list[Any]) -> list[Any]:
     """Return the values in the form that the database would hold without a backend."""
     from airflow.sdk.execution_time.comms import XComResult
-    from airflow.sdk.serde import serialize
 
     backend = _resolve_backend()
     load_value = backend._load if HAS_XCOM_COORDINATES else backend.deserialize_value
@@ -30,17 +28,16 @@ def load_values(key: str, rows: list[Any]) -> list[Any]:
         value = None
         if row is not None:
             value = load_value(XComResult(key=key, value=row))
-        serialized_values.append(serialize(decimals.preserve_digits(value)))
+        serialized_values.append(import_serde().serialize(decimals.preserve_digits(value)))
     return serialized_values
 
 
 def store_value(ti: Any, request: Any) -> Any:
     """Return what the database should hold for a ``SetXCom`` request."""
     from airflow.sdk.bases import xcom
-    from airflow.sdk.serde import deserialize
 
     backend = _resolve_backend()
-    value = decimals.preserve_digits(deserialize(request.value))
+    value = decimals.preserve_digits(_deserialize_value(request.value))
     task_key = {name: getattr(request, name) for name in ("dag_id", "run_id", "task_id")}
     map_index = -1 if request.map_index is None else request.map_index
     if not HAS_XCOM_COORDINATES:
@@ -59,6 +56,21 @@ def delete_value(request: Any) -> None:
     backend.delete(**request.model_dump(include={"key", "dag_id", "run_id", "task_id", "map_index"}))
 
 
+def _deserialize_value(value: Any) -> Any:
+    """Return the objects of a program's value, with a placeholder for each class that Airflow refuses."""
+    if isinstance(value, list):
+        return [_deserialize_value(item) for item in value]
+    if not isinstance(value, dict):
+        return value
+    fields = {key: _deserialize_value(item) for key, item in value.items()}
+    if not fields.keys() >= {"__classname__", "__version__"}:
+        return fields
+    try:
+        return import_serde().deserialize(fields)
+    except ImportError:
+        return _build_placeholder_class(fields["__classname__"], fields["__version__"])(fields["__data__"])
+
+
 class _UnknownObject:
     """An instance of a class that cannot be imported. It is serialized exactly as it was read."""
 
@@ -74,10 +86,8 @@ class _UnknownObject:
 
     def serialize(self) -> Any:
         """Return the data. Airflow serializes it further only if it is a dictionary."""
-        from airflow.sdk.serde import serialize
-
         data = decimals.preserve_digits(self._data)
-        return data if isinstance(data, dict) else serialize(data)
+        return data if isinstance(data, dict) else import_serde().serialize(data)
 
 
 @functools.cache
@@ -86,16 +96,15 @@ def _build_placeholder_class(name: str, version: int = 0) -> type[_UnknownObject
     return type(class_name, (_UnknownObject,), {"__module__": module, "__version__": version})
 
 
-def _keep_unknown_classes() -> None:
+def keep_unknown_classes() -> None:
     """
     Make the deserializer of this process keep a class that it may not or cannot import, instead of raising.
 
     Backends deserialize whole values, but a dataclass or model is often defined in a Dag file, which is not
     imported here. Programs read such an object as a record. No class outside the allow list is imported.
+    This modifies Airflow, so only a ``BackendProcess`` calls it.
     """
-    from airflow.sdk import serde
-
-    module: Any = serde
+    module = import_serde()
     is_allowed = module._match
     import_class = module.import_string
 

@@ -1,4 +1,4 @@
-"""Route the XCom requests of a stub or native task through the custom XCom backend."""
+"""Route the XCom requests of a program through the custom XCom backend."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from airflow.sdk._shared.secrets_masker import redact
 
 from airflow_handoff._schema.keys import bypasses_xcom_backend
 from airflow_handoff._supervisor import xcom_calls
-from airflow_handoff._supervisor.backend_process import BackendError, BackendProcess
+from airflow_handoff._supervisor.backend_process import BackendCaller, BackendError
 from airflow_handoff._supervisor.replies import LogWriter, RequestForwarder, RuntimeReply, build_error_reply
 
 #: The requests that involve the backend, and the field of the reply that contains stored values.
@@ -29,14 +29,14 @@ class XComBackend:
     :param name: The class path, for error messages.
     :param ti: The task instance.
     :param log_message: Writes to the task log.
-    :param process: Runs the backend.
+    :param call_backend: Runs the code that uses the backend.
     """
 
-    def __init__(self, name: str, ti: Any, log_message: LogWriter, process: BackendProcess) -> None:
+    def __init__(self, name: str, ti: Any, log_message: LogWriter, call_backend: BackendCaller) -> None:
         self._name = name
         self._ti = ti
         self._log_message = log_message
-        self._call_backend = process.call_function
+        self._call_backend = call_backend
 
     def answer_request(self, request: Any, forward: RequestForwarder) -> RuntimeReply:
         """

@@ -79,6 +79,15 @@ def get_original(value: Any) -> Any:
     return value._original if isinstance(value, _StandIn) else value
 
 
+def import_serde() -> Any:
+    """Return the module of Airflow's XCom serializer."""
+    try:
+        from airflow.sdk import serde
+    except ImportError:  # Airflow 3.1
+        from airflow.serialization import serde  # type: ignore[attr-defined,no-redef]
+    return serde
+
+
 def make_frame_serializable(frame: Any) -> Any:
     """Return a DataFrame, or a stand-in for it if this Airflow does not recognize its class."""
     try:
