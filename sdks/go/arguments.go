@@ -13,6 +13,7 @@ import (
 //
 // A is a struct or a pointer to one. The task's arguments are matched to its fields by name, ignoring case and
 // underscores. A missing argument fails the task, unless the field is a pointer or is tagged omitempty or omitzero.
+// An argument without a field fails it too, unless the struct has a map with the tag embed.
 func Typed[A, R any](function func(*Context, A) (R, error)) Function {
 	var zero A
 	return adaptFunction(function, zero, bindRequired)
@@ -67,6 +68,7 @@ func (c *Context) bind(into reflect.Value, set binder) error {
 	fields := codec.Fields(into.Type())
 	values := make([]codec.Raw, len(fields))
 	modes := make([]codec.Mode, len(fields))
+	fallback, others := codec.Fallback(into.Type()), object{}
 	for name, value := range arguments {
 		if n := codec.Find(fields, name); n >= 0 {
 			if values[n], err = codec.Append(nil, value); err != nil {
@@ -75,6 +77,8 @@ func (c *Context) bind(into reflect.Value, set binder) error {
 			if c.isLiteralArgument(name) {
 				modes[n] = codec.Literal
 			}
+		} else if fallback != nil {
+			others[name] = value
 		} else if c.resumed == nil { // a resume function may ignore the event
 			return fmt.Errorf("%s has no field for %q", into.Type(), name)
 		}
@@ -86,6 +90,36 @@ func (c *Context) bind(into reflect.Value, set binder) error {
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", field.Name, err)
+		}
+	}
+	if len(others) == 0 {
+		return nil
+	}
+	return c.bindOthers(into, fallback, others)
+}
+
+// bindOthers stores the arguments that have no field in the map that a struct embeds.
+func (c *Context) bindOthers(into reflect.Value, field *codec.Field, others object) error {
+	target, err := field.In(into)
+	if err != nil {
+		return err
+	}
+	defaults := reflect.ValueOf(target.Interface())
+	target.SetZero() // decoding must not write through a map of the defaults
+	if target.Kind() != reflect.Map {
+		return convert(others, target.Addr().Interface(), codec.Exact)
+	}
+	target.Set(reflect.MakeMap(target.Type()))
+	for key, value := range defaults.Seq2() {
+		target.SetMapIndex(key, value)
+	}
+	for name, value := range others {
+		mode := codec.Exact
+		if c.isLiteralArgument(name) {
+			mode = codec.Literal
+		}
+		if err := convert(object{name: value}, target.Addr().Interface(), mode); err != nil {
+			return err
 		}
 	}
 	return nil

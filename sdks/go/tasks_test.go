@@ -308,3 +308,32 @@ func TestSentinelErrorsSelectTheirOutcome(t *testing.T) {
 		}
 	}
 }
+
+func TestArgumentsWithoutAFieldArriveInTheEmbeddedMap(t *testing.T) {
+	type arguments struct {
+		Region string
+		Limits map[string]int `json:",embed"`
+	}
+	defaults := arguments{Limits: map[string]int{"days": 1, "rows": 2}}
+	function := TypedWithDefaults(func(_ *Context, given arguments) (arguments, error) { return given, nil }, defaults)
+	got, err := function(NewTestContext(TestInputs{Arguments: map[string]any{"region": "eu", "rows": 5, "files": 3}}))
+	expect(t, err, nil)
+	expect(t, got, arguments{"eu", map[string]int{"days": 1, "rows": 5, "files": 3}})
+	expect(t, defaults.Limits, map[string]int{"days": 1, "rows": 2})
+	_, err = function(NewTestContext(TestInputs{Arguments: map[string]any{"rows": "many"}}))
+	expect(t, err != nil && strings.Contains(err.Error(), "rows"), true)
+}
+
+func TestPullReadsASliceOfResults(t *testing.T) {
+	ctx := NewTestContext(TestInputs{})
+	ctx.client.exchange = func(object) (fields, error) {
+		data, _ := codec.Append(nil, object{"type": "XComSequenceSliceResult", "root": []int{4, 9}})
+		reply, _, err := codec.Split(data)
+		return reply, err
+	}
+	raw, err := ctx.pullResult("square")
+	expect(t, err, nil)
+	var got []int
+	expect(t, raw.Decode(&got, codec.Exact), nil)
+	expect(t, got, []int{4, 9})
+}

@@ -64,6 +64,9 @@ func fitsOneItem(raw codec.Raw, into any) bool {
 func (c *Context) pull(taskID string, query XComQuery) (codec.Raw, error) {
 	reply, err := c.send(messages.GetXCom{DagID: c.DagID, RunID: c.RunID, TaskID: taskID,
 		Key: cmp.Or(query.Key, returnValueKey), MapIndex: query.MapIndex})
+	if reply.text("type") == "XComSequenceSliceResult" { // Airflow 3.5's reply for a mapped task
+		return reply["root"], err
+	}
 	return reply["value"], err
 }
 

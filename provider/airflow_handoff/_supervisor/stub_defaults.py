@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 from airflow_handoff._store import dags
+from airflow_handoff._supervisor.native import is_native_dag_file
 
 
 class Parameter(NamedTuple):
@@ -31,7 +32,7 @@ def read_unpassed_defaults(task: Any, ti_id: str) -> dict[str, str | None]:
 
     :param task: The deserialized task of the task instance.
     """
-    if task.is_mapped or getattr(task, "arg_bindings", None):
+    if task.is_mapped or getattr(task, "arg_bindings", None) or is_native_dag_file(task.dag.fileloc):
         return {}
     source = dags.read_source_version(ti_id)
     candidates = _read_signatures(source).get(task.task_id, []) if source else []

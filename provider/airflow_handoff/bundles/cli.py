@@ -275,11 +275,13 @@ def list_(roots: tuple[Path, ...], as_json: bool) -> None:
             click.echo(f"{row.dag_id}{tasks}  {row.kind}  {locations}")
         for program in contents.programs:
             click.echo(f"any Dag  jar  {program}")
+        for path in contents.native:
+            click.echo(f"only native Dags  {path}")
         for message in contents.rejected:
             click.echo(f"invalid: {message}")
         for message in contents.unpacked:
             click.echo(f"ignored: {message}")
-        if not (contents.dags or contents.programs or contents.rejected):
+        if not (contents.dags or contents.programs or contents.native or contents.rejected):
             click.echo("No bundles found.")
     if contents.rejected or any(len(row.paths) > 1 for row in contents.dags):
         raise SystemExit(1)

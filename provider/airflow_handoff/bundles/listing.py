@@ -34,12 +34,14 @@ class Listing:
     :param programs: The Java programs, which do not declare their Dags.
     :param rejected: An error message for each invalid file.
     :param unpacked: A message for each program that is not a bundle.
+    :param native: The bundles that have only native Dags, which they report when they run.
     """
 
     dags: tuple[DagRow, ...]
     programs: tuple[str, ...]
     rejected: tuple[str, ...]
     unpacked: tuple[str, ...]
+    native: tuple[str, ...]
 
 
 def list_bundles(roots: Sequence[Path]) -> Listing:
@@ -55,11 +57,14 @@ def list_bundles(roots: Sequence[Path]) -> Listing:
     errors: list[str] = []
     programs: list[str] = []
     unpacked: list[str] = []
+    native: list[str] = []
     for kind, reader in READERS.items():
         catalogue = BundleIndex(roots, reader, kind).scan()
         paths_by_dag: dict[str, list[str]] = {}
         tasks_by_dag: dict[str, tuple[str, ...]] = {}
         for bundle in catalogue.bundles():
+            if kind != "jar" and not bundle.metadata.dags:
+                native.append(str(bundle.path))
             for dag_id, entry in bundle.metadata.dags.items():
                 paths_by_dag.setdefault(dag_id, []).append(str(bundle.path))
                 tasks_by_dag.setdefault(dag_id, entry.tasks)
@@ -76,4 +81,4 @@ def list_bundles(roots: Sequence[Path]) -> Listing:
             except BundleError as error:
                 errors.append(str(error))
     unique_errors = tuple(dict.fromkeys(errors))
-    return Listing(tuple(rows), tuple(programs), unique_errors, tuple(unpacked))
+    return Listing(tuple(rows), tuple(programs), unique_errors, tuple(unpacked), tuple(dict.fromkeys(native)))

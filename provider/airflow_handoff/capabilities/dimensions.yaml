@@ -15,7 +15,7 @@
 #
 # See capabilities.schema.json for the manifest format. Its `capabilities` section contains every group except
 # `states`. A manifest belongs in the SDK's repository and is not part of the published package.
-revisions: ["3.3", main, "3.4"]
+revisions: ["3.3", main, "3.4", "3.5"]
 implied_mode: native          # NAME.native is the dimension NAME.
 states:                       # States that a task can report, excluding those set by the scheduler.
   success:                {tier: MUST,   report: "SucceedTask (a clean exit alone is not proof: Airflow 3.3.2 fails such a task)"}
@@ -37,36 +37,42 @@ runtime:                      # Features available to a running task.
   retry-policy:           {tier: MAY, since: main, means: "Inspect a failure in task code and decide whether and when to retry"}
   task-state-store:       {tier: MAY, means: "Read, write and delete task state that persists across tries"}
   asset-state-store:      {tier: MAY, means: "Read, write and delete asset state"}
-  asset-event-emit:       {tier: MAY, means: "Emit events with extra data for the task's outlet assets"}
+  asset-event-emit:       {tier: MAY, means: "Emit asset events, also for aliases, while the task runs"}
   asset-event-read:       {tier: MAY, means: "Read past events of an asset or asset alias"}
   dynamic-task-mapping.stub: {tier: MAY, since: "3.4", means: "Run a mapped stub task with its arguments"}
   asset-inlets-outlets.stub: {tier: MAY, since: "3.4", means: "Use the inlets and outlets that a stub task declares"}
-  listeners:              {tier: MAY, since: "3.4", means: "Run listeners when a task changes state"}
+  listeners:              {tier: MAY, since: "3.4", means: "Report a task to Airflow's listeners, such as OpenLineage"}
   task-callbacks.stub-task-handler: {tier: MAY, since: "3.4", means: "Run callbacks when a stub task succeeds, fails or is retried"}
+  custom-xcom-backend:    {tier: MAY, since: "3.5", means: "Store and load XComs through the configured XCom backend"}
+  dag-result.stub-task-handler: {tier: MAY, since: "3.5", means: "Make a stub task's value the result of the Dag run"}
 native:                       # Features for authoring native Dags.
   native-dag-authoring:   {tier: SHOULD, gate: true, means: "Define a Dag in the SDK's language, without a Python file"}
-  task-args:              {tier: MUST, conditional: true, means: "Call a task with arguments"}
-  dag-params:             {tier: MUST, conditional: true, means: "Declare Dag params and read them in tasks"}
-  taskflow-dependencies:  {tier: MUST, conditional: true, means: "Create a dependency by passing one task's result to another"}
+  task-args:              {tier: MUST, conditional: true, means: "Set task options such as retries, pool and queue"}
+  dag-params:             {tier: MUST, conditional: true, means: "Declare Dag params"}
+  taskflow-dependencies:  {tier: MUST, conditional: true, means: "Create a dependency by passing one task's result to another as an argument"}
   branching:              {tier: SHOULD, conditional: true, means: "Choose which downstream tasks run"}
-  dag-test:               {tier: SHOULD, conditional: true, means: "Run a Dag in one local process, without a deployment"}
+  dag-test:               {tier: SHOULD, conditional: true, means: "Run a complete Dag locally, in the order of its dependencies"}
   task-group:             {tier: MAY, conditional: true, means: "Organize tasks in task groups"}
   dynamic-task-mapping:   {tier: MAY, conditional: true, means: "Expand a task over a value that is known only at run time"}
-  asset-inlets-outlets:   {tier: MAY, conditional: true, means: "Declare the assets that a task reads and writes"}
-  asset-scheduling:       {tier: MAY, conditional: true, means: "Schedule a Dag on asset updates"}
+  asset-inlets-outlets:   {tier: MAY, conditional: true, means: "Declare a task's inlets and outlets, and emit events for the outlets"}
+  asset-scheduling:       {tier: MAY, conditional: true, means: "Schedule a Dag on asset events, including those of a watcher"}
   object-store:           {tier: MAY, conditional: true, unconditional_since: "3.4", means: "Access object storage through Airflow connections"}
   dag-args:               {tier: MUST, conditional: true, since: "3.4", means: "Set Dag options such as the schedule, start date and tags"}
   explicit-dependencies:  {tier: MUST, conditional: true, since: "3.4", means: "Order tasks without passing data between them"}
   if-else-branching:      {tier: SHOULD, conditional: true, since: "3.4", means: "Run one of two branches, depending on a condition"}
   switch-case-branching:  {tier: SHOULD, conditional: true, since: "3.4", means: "Run one of several branches, depending on a value"}
   trigger-dag-run:        {tier: MAY, conditional: true, since: "3.4", means: "Declare a task that triggers another Dag"}
-  dynamic-dag-generation: {tier: MAY, conditional: true, since: "3.4", means: "Create Dags from data at parse time"}
+  dynamic-dag-generation: {tier: MAY, conditional: true, since: "3.4", means: "Generate several Dags from code in one bundle"}
   human-in-the-loop:      {tier: MAY, conditional: true, since: "3.4", means: "Declare a task that waits for human input"}
   dag-callbacks:          {tier: MAY, conditional: true, since: "3.4", means: "Run callbacks when a Dag run succeeds or fails"}
   edge-labels:            {tier: MAY, conditional: true, since: "3.4", means: "Label the dependency between two tasks"}
-  task-loops:             {tier: MAY, conditional: true, since: "3.4", means: "Declare tasks that repeat in a loop"}
-  asset-definition:       {tier: MAY, conditional: true, since: "3.4", means: "Define assets in the SDK's language"}
+  task-loops:             {tier: MAY, conditional: true, since: "3.4", means: "Repeat a task group at run time"}
+  asset-definition:       {tier: MAY, conditional: true, since: "3.4", means: "Define assets, aliases, conditions and partition mappers"}
   task-callbacks.dag-definition: {tier: MAY, conditional: true, since: "3.4", means: "Run callbacks when a task succeeds, fails or is retried"}
+  timetable:              {tier: MAY, conditional: true, since: "3.5", means: "Schedule a Dag with any built-in timetable, or one from a plugin"}
+  setup-teardown:         {tier: MAY, conditional: true, since: "3.5", means: "Declare setup and teardown tasks"}
+  task-test:              {tier: SHOULD, conditional: true, since: "3.5", means: "Run one task of a Dag locally, as Airflow runs it"}
+  dag-result.dag-definition: {tier: MAY, conditional: true, since: "3.5", means: "Make a task's value the result of the Dag run"}
 
 # The formats after the first, by revision and oldest first. Each builds on the one before it. A manifest is in
 # the newest format from which it uses a `name`.
@@ -90,3 +96,4 @@ formats:
       dynamic-task-mapping.stub: {group: stub-task-handler, name: mapped-tasks.stub-task-handler}
       asset-inlets-outlets.stub: {group: stub-task-handler, name: asset-inlets-outlets.stub-task-handler}
       task-callbacks.stub-task-handler: {group: stub-task-handler}
+      dag-result.stub-task-handler: {group: stub-task-handler}

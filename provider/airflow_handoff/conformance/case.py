@@ -77,11 +77,13 @@ class Expected(_StrictModel):
     :param never: patterns that no message may match.
     :param end: the terminal message, or ``none`` if there must not be one.
     :param end_times: for timestamps of the terminal message, the seconds by which each is in the future.
-    :param logs: log records that must occur in this order, possibly with others in between.
+    :param logs: log records that must occur in this order, possibly with others in between. One with
+        ``or_printed`` may be on standard output or standard error instead, which reach the task log too.
     :param never_logs: patterns that no log record may match.
     :param logs_preserve: text that must be complete in each log record that has its first word.
     :param exit: the exit code. It must be zero after any accepted terminal message, because Airflow 3.3
-        otherwise overrides a reported ``failed``, ``skipped`` or ``removed`` state.
+        otherwise overrides a reported ``failed``, ``skipped`` or ``removed`` state. ``failure`` is a non-zero
+        code, or zero after an accepted terminal message.
     :param holdings: the supervisor's data after the run.
     :param exits_within: the maximum seconds from the last reply, or the signal, until the process exits.
     :param logs_stay_open: whether the log socket must stay open until the last reply.
@@ -95,7 +97,7 @@ class Expected(_StrictModel):
     logs: list[dict[str, Any]] = []
     never_logs: list[dict[str, Any]] = []
     logs_preserve: str | None = None
-    exit: Literal["zero", "nonzero", "any"] = "zero"
+    exit: Literal["zero", "nonzero", "failure", "any"] = "zero"
     holdings: dict[str, Any] = {}
     exits_within: float | None = None
     logs_stay_open: bool = False
@@ -105,12 +107,14 @@ class Expected(_StrictModel):
 class Resume(_StrictModel):
     """How a suspended task is resumed in a new process.
 
-    :param event: the trigger's payload or the user's answer.
+    :param event: the trigger's payload.
+    :param answer: the ``chosen_options`` and ``params_input`` of a user, which the runner completes.
     :param error: if set, the trigger fails with this message.
     :param method: overrides the task's ``next_method``.
     """
 
     event: Any = None
+    answer: dict[str, Any] | None = None
     error: str | None = None
     method: str | None = None
 

@@ -106,7 +106,13 @@ def _check_logged_text(text: str, record: RunRecord) -> Iterator[str]:
 
 
 def _check_logs(expected: Expected, record: RunRecord, stream: str) -> Iterator[str]:
-    expected_records = [entry for entry in expected.logs if entry.get("stream", "logs") == stream]
+    printed_text = "\n".join(entry.text for entry in record.entries if entry.source in ("stdout", "stderr"))
+    expected_records = [
+        {key: value for key, value in entry.items() if key != "or_printed"}
+        for entry in expected.logs
+        if entry.get("stream", "logs") == stream
+        and not (entry.get("or_printed") and entry["event"] in printed_text)
+    ]
     log_records = record.list_log_records(stream)
     first_unmet = find_first_unmet(expected_records, log_records)
     if first_unmet:
@@ -131,6 +137,8 @@ def _check_exit(expected: Expected, record: RunRecord) -> Iterator[str]:
         yield f"expected exit code 0, got {exit_code}"
     if expected.exit == "nonzero" and exit_code == 0 and not record.was_terminated:
         yield "expected a non-zero exit code, got 0"
+    if expected.exit == "failure" and exit_code == 0 and not (record.report or record.was_terminated):
+        yield "expected a terminal message or a non-zero exit code, got neither"
     if record.settled_at is None or record.exited_at is None:
         return
     exit_delay = record.exited_at - record.settled_at

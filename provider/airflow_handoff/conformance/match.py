@@ -24,11 +24,14 @@ def describe_mismatch(expected: Any, actual: Any, path: str = "") -> str | None:
     A map with a single ``$`` key is a matcher: ``$any``, ``$absent``, ``$matches`` (regular expression
     search), ``$in``, ``$seconds`` (a duration), ``$moment`` (a timezone-aware timestamp close to now),
     ``$length``, ``$has`` or ``$lacks`` (list items), ``$contains`` (a substring), ``$keys`` (of a map),
-    ``$either`` (a list of expectations), or ``$sent`` (exactly this value, with the same keys). 5.0 does not
+    ``$either`` (a list of expectations), ``$includes`` (expectations for items in any order), or
+    ``$sent`` (exactly this value, with the same keys). 5.0 does not
     match 5, because Python does not accept a float as a length.
     """
     if isinstance(expected, Mapping) and "$sent" in expected:
         return describe_change(expected["$sent"], actual, path or "value")
+    if isinstance(expected, Mapping) and "$includes" in expected:
+        return _describe_missing_item(expected["$includes"], actual, path)
     if isinstance(expected, list) and isinstance(actual, (list, tuple)):
         return _describe_list_mismatch(expected, actual, path)
     if not isinstance(expected, Mapping):
@@ -87,6 +90,16 @@ def _describe_list_mismatch(expected: Sequence[Any], actual: Sequence[Any], path
     for index, (expected_item, item) in enumerate(zip(expected, actual, strict=True)):
         if problem := describe_mismatch(expected_item, item, f"{path}[{index}]"):
             return problem
+    return None
+
+
+def _describe_missing_item(expected: Sequence[Any], actual: Any, path: str) -> str | None:
+    if not isinstance(actual, list) or not actual:
+        return f"{path}: expected a list with items, got {abbreviate_value(actual)}"
+    for pattern in expected:
+        reasons = [describe_mismatch(pattern, item, f"{path}[{index}]") for index, item in enumerate(actual)]
+        if all(reasons):  # The item with the right ID is the closest.
+            return min(map(str, reasons), key=lambda reason: "_id: " in reason)
     return None
 
 

@@ -282,7 +282,7 @@ def _build_question_cases() -> Cases:
                 "messages": [request],
                 "end": {"type": "AwaitInputTask", "timeout": {"$seconds": timeout_seconds}},
             },
-            "resume": {"event": {"chosen_options": chosen_options, "params_input": form_values}},
+            "resume": {"answer": {"chosen_options": chosen_options, "params_input": form_values}},
             "then": _expect_result([chosen_options, form_values]),
         }  # fmt: skip
         yield instruction.replace("_", "-"), case

@@ -52,14 +52,12 @@ def format_case(case_verdict: CaseVerdict, *, trace: bool = True) -> Iterator[st
 def format_failures(report: Report) -> Iterator[str]:
     """Yield the failures grouped by cause, most frequent first, and then the missing tasks."""
     missing_task_counts: Counter[str] = Counter()
-    failures_by_cause: dict[tuple[Verdict, str], list[CaseVerdict]] = {}
+    failures_by_cause: dict[tuple[Verdict, str, str], list[CaseVerdict]] = {}
     for case_verdict in report.verdicts:
         if case_verdict.result.lacks_task and case_verdict.verdict is Verdict.FAIL:
             missing_task_counts[case_verdict.result.case.task] += 1
         elif case_verdict.verdict in FAILING_VERDICTS or case_verdict.verdict is Verdict.KNOWN:
-            # Drop the prefix that identifies the message or value.
-            cause = "".join(case_verdict.reasons[:1]).rpartition(": ")[2]
-            failures_by_cause.setdefault((case_verdict.verdict, cause), []).append(case_verdict)
+            failures_by_cause.setdefault(_identify_cause(case_verdict), []).append(case_verdict)
     for failures in sorted(failures_by_cause.values(), key=len, reverse=True):
         simplest = min(failures, key=_rank_by_simplicity)
         yield from format_case(simplest)
@@ -71,6 +69,15 @@ def format_failures(report: Report) -> Iterator[str]:
     for task, count in missing_task_counts.items():
         cases = format_count_with_noun(count, "case")
         yield f"FAIL  {cases}: the target does not have the task `{task}`. {TASKS[task]}"
+
+
+def _identify_cause(case_verdict: CaseVerdict) -> tuple[Verdict, str, str]:
+    """Return what failures with one cause have in common. A wrong value is specific to its dimension."""
+    result = case_verdict.result
+    location, _, problem = "".join(case_verdict.reasons[:1]).rpartition(": ")
+    breaks_protocol = any(record.startup_failure or record.violations for record in result.records)
+    dimension = result.case.proves if location and not breaks_protocol else ""
+    return case_verdict.verdict, problem, dimension
 
 
 def _rank_by_simplicity(case_verdict: CaseVerdict) -> tuple[bool, int]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import shutil
@@ -25,11 +26,10 @@ from airflow_handoff.conformance.expectations import list_unmet_expectations
 from airflow_handoff.conformance.identity import check_identity
 from airflow_handoff.conformance.probe import explain_inapplicable
 from airflow_handoff.conformance.record import RunRecord
-from airflow_handoff.conformance.startup import PARSE_REQUEST, build_startup_details
+from airflow_handoff.conformance.startup import PARSE_REQUEST, build_answer_event, build_startup_details
 from airflow_handoff.conformance.stores import Stores
 from airflow_handoff.conformance.supervisor import FakeSupervisor
 from airflow_handoff.conformance.target import TASKS
-from airflow_handoff.conformance.timestamps import FIXED_TIMESTAMP
 from airflow_handoff.exceptions import BundleError, ConformanceError
 
 #: Programs run in this time zone, which exposes local times that are sent as UTC.
@@ -43,6 +43,7 @@ DEFAULT_SETTINGS = {
     "AIRFLOW__TRIGGERER__QUEUES_ENABLED": "False",
     "AIRFLOW__STATE_STORE__DEFAULT_RETENTION_DAYS": "30",
 }
+_INTERPRETERS = {".mjs": "node", ".cjs": "node", ".js": "node", ".jar": "java -jar", ".py": "python"}
 Outcome = Literal["passed", "failed", "absent", "out of schema", "fault"]
 #: The message that a target sends if it does not implement the task.
 _REMOVED_MESSAGE = {"type": "TaskState", "state": "removed"}
@@ -110,8 +111,12 @@ def make_target(
     program = shutil.which(command[0], path=environment.get("PATH")) or shutil.which(
         str(working_directory / command[0])
     )
+    if program is None and (working_directory / command[0]).is_file():
+        interpreter = _INTERPRETERS.get(Path(command[0]).suffix)
+        remedy = f"put {interpreter} in front of it" if interpreter else "run `chmod +x` on it"
+        raise ConformanceError(f"{command[0]!r} is not executable; {remedy}")
     if program is None:
-        raise ConformanceError(f"{command[0]!r} was not found or is not executable; build the target first")
+        raise ConformanceError(f"{command[0]!r} was not found; build the target first")
     if bundle is not None and not bundle.is_file():
         raise ConformanceError(f"{bundle}: bundle not found; pack the target first")
     return Target((os.path.abspath(program), *command[1:]), bundle, environment, directory, schema)
@@ -135,7 +140,7 @@ def run_cases(
     """
     all_cases = list(cases)
     if target.bundle is not None and any(case.kind == "moved" for case in all_cases):
-        _find_bundle_in_command(target, target.bundle)
+        _replace_bundle_in_command(target, target.bundle, target.bundle)
     lock = threading.Lock()
     startup_failure: CaseResult | None = None
 
@@ -237,6 +242,8 @@ def _execute_case(case: Case, target: Target) -> RunRecord:
 def _run_program(case: Case, target: Target, start: Mapping[str, Any] | None = None) -> RunRecord:
     stores = Stores(case.has, case.task)
     changes = {**case.start, **(start or {})}
+    if case.area == "dags" and case.kind == "run" and (bindings := _read_bindings(case, target)):
+        changes["arg_bindings"] = bindings
     details: dict[str, Any] = PARSE_REQUEST
     if case.kind != "dags":
         details = build_startup_details(case.task, changes)
@@ -251,6 +258,16 @@ def _run_program(case: Case, target: Target, start: Mapping[str, Any] | None = N
     return record
 
 
+def _read_bindings(case: Case, target: Target) -> Any:
+    """Return the arguments that the target declares for a native task, which Airflow sends back to it."""
+    record = _run_program(case.model_copy(update={"kind": "dags", "misbehave": []}), target)
+    with contextlib.suppress(LookupError, TypeError, AttributeError):  # Other cases check the Dags.
+        dags = {entry["data"]["dag"]["dag_id"]: entry["data"] for entry in record.requests[0]["serialized_dags"]}
+        tasks = {task["__var"]["task_id"]: task["__var"] for task in dags[case.start["dag_id"]]["dag"]["tasks"]}
+        return tasks[case.task]["_arg_bindings"]
+    return None
+
+
 def _run_resumed_program(case: Case, target: Target, first_record: RunRecord) -> RunRecord:
     resume = case.resume or Resume()
     report = first_record.report or {}
@@ -258,9 +275,9 @@ def _run_resumed_program(case: Case, target: Target, first_record: RunRecord) ->
     method = resume.method or report.get("next_method")
     if resume.error is not None:
         method = "__fail__"
-        kwargs = {**kwargs, "error": resume.error}
-    elif resume.event == "$moment":
-        kwargs["event"] = FIXED_TIMESTAMP.isoformat()
+        kwargs = {"error": resume.error, "traceback": None}
+    elif resume.answer is not None:
+        kwargs["event"] = build_answer_event(resume.answer)
     else:
         kwargs["event"] = resume.event
     return _run_program(case, target, {"next_method": method, "next_kwargs": kwargs})
@@ -302,21 +319,28 @@ def _test_dag_locally(bundle: Path, timeout_seconds: float) -> RunRecord:
 def _relocate_target(target: Target, bundle: Path, folder: Path) -> Target:
     bundle_copy = folder / bundle.name
     shutil.copy2(bundle, bundle_copy)
-    names = _find_bundle_in_command(target, bundle)
-    command = tuple(str(bundle_copy) if part in names else part for part in target.command)
+    command = _replace_bundle_in_command(target, bundle, bundle_copy)
     return Target(command, bundle_copy, target.environment, str(folder), target.schema)
 
 
-def _find_bundle_in_command(target: Target, bundle: Path) -> list[str]:
-    """Return the parts of the command that name the bundle, or raise if there are none."""
-    working_directory = Path(target.directory) if target.directory else Path.cwd()
-    names = [part for part in target.command if (working_directory / part).resolve() == bundle.resolve()]
-    if not names:
+def _replace_bundle_in_command(target: Target, bundle: Path, replacement: Path) -> tuple[str, ...]:
+    """Replace the bundle, also in a class path, or raise if the command does not have it."""
+    working_directory = Path(target.directory or "").absolute()
+    command = list(target.command)
+    is_found = False
+    for index, part in enumerate(target.command):
+        paths = [working_directory / entry for entry in part.split(os.pathsep)]
+        is_bundle = [os.path.realpath(path) == os.path.realpath(bundle) for path in paths]
+        if any(is_bundle):
+            is_found = True
+            paths[is_bundle.index(True)] = replacement
+            command[index] = os.pathsep.join(map(str, paths))
+    if not is_found:
         raise ConformanceError(
             f"The command does not include the bundle {bundle}. Run the bundle itself, as in "
             f"`--bundle {bundle} -- {bundle}`, or omit --bundle."
         )
-    return names
+    return tuple(command)
 
 
 def _is_removed_message(body: object) -> bool:

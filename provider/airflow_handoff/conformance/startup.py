@@ -92,3 +92,18 @@ def build_startup_details(
         "sentry_integration": "",
         "type": "StartupDetails",
     }
+
+
+def build_answer_event(answer: Mapping[str, Any]) -> dict[str, Any]:
+    """Add the user and the time to an answer, as Airflow serializes them when it resumes the task."""
+    zone = ["UTC", "pendulum.tz.timezone.Timezone", 1, True]
+    moment = {
+        "timestamp": FIXED_TIMESTAMP.timestamp(),
+        "tz": {"__classname__": "builtins.tuple", "__version__": 1, "__data__": zone},
+    }
+    return {
+        **answer,
+        "responded_at": {"__classname__": "datetime.datetime", "__version__": 2, "__data__": moment},
+        "responded_by_user": {"id": "1", "name": "ada"},
+        "timedout": False,
+    }

@@ -129,4 +129,7 @@ def coerce_request_body(body: Any) -> Any:
     except InvalidMessage:
         return body
     coerced_fields = msgspec.to_builtins(message, builtin_types=(datetime, timedelta))
+    if body["type"] == "SkipDownstreamTasks":  # A pair with the map index -1 names an unmapped task.
+        tasks = coerced_fields["tasks"]
+        coerced_fields["tasks"] = [task[0] if list(task[1:]) == [-1] else task for task in tasks]
     return {key: coerced_fields.get(key, value) for key, value in body.items()}

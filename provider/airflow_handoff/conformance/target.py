@@ -54,9 +54,9 @@ TASKS: Mapping[str, str] = {
 }
 #: The two Dags of a target whose SDK supports native Dags.
 DAGS = """\
-`conformance_dag` runs daily from 2026-01-01, has the tag `kit` and the param `limit`, 3. Its tasks, in this order:
+`conformance_dag` runs daily from 2026-01-01, has the tag `kit` and the param `limit`, 3. Its tasks:
 
-- `extract` returns the list from 1 to `limit`.
+- `extract` returns the list from 1 to `limit`. It has two retries and the pool `kit`.
 - `scale` is mapped over that list as `row`, takes the argument `factor` = 2, and returns their product.
 - `total` takes the results of `scale` as `rows` and returns their sum.
 - `choose` runs after `total` and branches to `large` if the total is above 5, otherwise to `small`. Both return nothing.
@@ -71,5 +71,6 @@ approval task `approve` has the options `Approve` and `Reject`. It is followed b
 the empty tasks `a`, `b` and `c`.
 
 If the SDK lacks mapping, branching, groups, assets or approvals, keep these Dags, their dependencies and their task IDs,
-such as `end.close`, but use plain tasks and no asset schedule. A plain `scale` takes only `factor`, and returns [2, 4, 6].
+such as `end.close`, but use plain tasks and no asset schedule. A plain `scale` takes `factor`, optionally after the
+list, and returns [2, 4, 6]. The SDK may choose other names for arguments.
 """

@@ -44,9 +44,7 @@ class Attempt:
         :returns: The error message if the task's code must not run.
         :raises Exception: If the API server does not allow the task to start.
         """
-        is_native = is_native_dag_file(self._workload.dag_rel_path)
-        if not is_native:
-            request_options_with_start(self._workload.client)
+        request_options_with_start(self._workload.client)
         self.details = self.supervisor.start_task()
         self._options = take_task_options(self.details)
         try:
@@ -61,9 +59,7 @@ class Attempt:
                 f"The program's schema version cannot represent {', '.join(lost_fields)}, so it could read "
                 "the wrong values for its arguments. Build it with a newer SDK."
             )
-        if is_native:
-            return stubs.find_native_user_error()
-        return self._apply_options()
+        return self._apply_options(is_native=is_native_dag_file(self._workload.dag_rel_path))
 
     def fetch_timeout(self) -> float | None:
         """Return the Dag's ``execution_timeout`` in seconds, or log why it is not available."""
@@ -94,11 +90,13 @@ class Attempt:
             self._options = fetch_task_options(self._workload.client, self._workload.ti)
         return self._options
 
-    def _apply_options(self) -> str | None:
-        """Apply the options of a stub, and return the error message if that is not possible."""
+    def _apply_options(self, *, is_native: bool) -> str | None:
+        """Apply the options of a task, and return the error message if that is not possible."""
         try:
             options = self._read_options()
         except LimitUnknown as error:
+            if is_native:
+                return stubs.find_native_user_error()
             if self._settings.strict_options:
                 return f"The coordinator has strict_options set, but cannot read the task's options: {error}"
             options = TaskOptions(timeout_seconds=None, ignored=[])
@@ -110,6 +108,8 @@ class Attempt:
         except Exception as error:
             return f"Cannot read the options of this task, which may keep it from running: {error}"
         self.supervisor.stores_result = options.do_xcom_push
+        if is_native:  # Its program implements the other options.
+            return stubs.find_native_user_error()
         self._ignored_options = stubs.list_harmless_options(options)
         option_error = stubs.find_option_error(options, is_strict=self._settings.strict_options)
         if option_error or self._settings.ignores_arguments:

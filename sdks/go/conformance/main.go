@@ -153,7 +153,7 @@ func dags() (*handoff.Dag, *handoff.Dag) {
 			found[n] = n + 1
 		}
 		return found, err
-	})
+	}).Retries(2).Pool("kit")
 	scale := func(_ *handoff.Context, args row) (any, error) { return args.Row * args.Factor, nil }
 	scaled := dag.Task("scale", handoff.Typed(scale)).Expand("row", numbers).Arg("factor", 2)
 	add := func(_ *handoff.Context, args rows) (any, error) {

@@ -394,7 +394,7 @@ def probe(ctx):
 def conformance_dag():
     """Define a native Dag."""
 
-    @task
+    @task(retries=2, pool="kit")
     def extract(ctx):
         return list(range(1, ctx.params["limit"] + 1))
 

@@ -336,8 +336,10 @@ fn dags() -> [Dag; 2] {
         .tags(["kit"])
         .param("limit", 3);
     let nothing = |_: &Context| Ok(());
-    let numbers =
-        dag.task("extract", |ctx: &Context| Ok((1..=ctx.param::<i64>("limit")?).collect::<Vec<_>>()));
+    let numbers = dag
+        .task("extract", |ctx: &Context| Ok((1..=ctx.param::<i64>("limit")?).collect::<Vec<_>>()))
+        .retries(2)
+        .pool("kit");
     let scale = |_: &Context, arguments: Row| Ok(arguments.row * arguments.factor);
     let scaled = dag.task("scale", scale).expand("row", numbers).arg("factor", 2);
     let sum = dag

@@ -22,6 +22,7 @@ from tests.unit.bundles.damaged import broken, flip, tail
 
 from airflow_handoff.bundles import readers
 from airflow_handoff.bundles.index import BundleIndex
+from airflow_handoff.bundles.metadata import BundleMetadata, Sdk
 from airflow_handoff.bundles.schema import load_manifest_schema
 from airflow_handoff.bundles.shipped import INDEX_FILE_NAME
 from airflow_handoff.cli import handoff
@@ -408,3 +409,11 @@ def test_published_schema(program):
     assert schema == load_manifest_schema()
     jsonschema.Draft202012Validator.check_schema(schema)
     jsonschema.validate(yaml.safe_load(MANIFEST), schema)
+
+
+def test_bundle_with_only_native_dags_is_listed(program):
+    """The manifest that Airflow's Go SDK writes has only the Dags of stubs."""
+    sdk = Sdk(language="go", version="1", supervisor_schema_version="2026-10-30")
+    bundle = program / "root" / "native"
+    readers.pack_executable(program / "program", bundle, BundleMetadata(sdk=sdk))
+    assert run("list", program / "root") == f"only native Dags  {bundle}\n"

@@ -7,6 +7,7 @@ import sys
 
 import pytest
 from click.testing import CliRunner
+from tests.unit.conformance.miniatures import write_reference
 
 from airflow_handoff.bundles.metadata import BundleMetadata, DagEntry, Sdk
 from airflow_handoff.bundles.readers import pack_executable
@@ -54,7 +55,7 @@ def test_tasks_describes_the_target():
     ("arguments", "says"),
     [
         (["run"], "after `--`"),
-        (["run", "--", "/no/such/program"], "not executable"),
+        (["run", "--", "/no/such/program"], "build the target first"),
         (["run", "--only", "nothing", "--", sys.executable], "areas are"),
         (["run", "--write-evidence", "--", sys.executable], "requires --manifest"),
         (["run", "--bundle", __file__, "--", sys.executable], "does not include the bundle"),
@@ -105,3 +106,23 @@ def test_sdk_version_falls_back_to_bundle(tmp_path):
     )
     for other in ((), ("--bundle", tmp_path / "capabilities.yaml")):
         assert json.loads(run(*only, *manifest, *other, "--", bundle).output)["sdk_version"] == ""
+
+
+@pytest.mark.parametrize(("name", "remedy"), [("bundle.min.mjs", "put node in front"), ("job", "chmod +x")])
+def test_file_that_is_not_executable_gets_its_remedy(tmp_path, name, remedy):
+    """It has been built already."""
+    (tmp_path / name).touch()
+    done = run("run", "--", str(tmp_path / name))
+    assert done.exit_code == 2
+    assert remedy in done.output
+
+
+def test_bundle_in_a_class_path_is_moved_without_the_other_entries(tmp_path, monkeypatch):
+    """The copy runs in another directory, where a relative entry would be missing."""
+    monkeypatch.chdir(tmp_path)
+    write_reference(tmp_path)
+    script = f'IFS=:; set -f; set -- $1 "$2" "$3"; test "$1" != "{tmp_path}/target.py" -a -f "$2" && exec "$0" "$1" "$3" "$4"'
+    command = ["sh", "-c", script, sys.executable, "target.py:beside"]
+    done = run("run", "--only", "bundle/runs-elsewhere", "--bundle", "target.py", "--", *command)
+    assert done.exit_code == 0, done.output
+    assert "1 passed" in done.output

@@ -26,6 +26,7 @@ print(json.dumps(answer_parse_request({PARSE_REQUEST!r}, None)))
 #: For each case, a string in the correct result and its defective replacement.
 WRONG = {
     "dags/keeps-empty-fields": ('"_group_id": null', '"other": null'),
+    "dags/sets-task-options": ('"retries": 2', '"retries": 0'),
     "dags/sets-options": ("@daily", "@hourly"),
     "dags/orders-explicitly": ('["end.close"]', "[]"),
     "dags/can-skip-downstream": ('"_can_skip_downstream": true', '"_can_skip_downstream": false'),

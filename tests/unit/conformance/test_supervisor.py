@@ -5,10 +5,14 @@ from __future__ import annotations
 import json
 import os
 import sys
+from types import SimpleNamespace
 
 import pytest
 from tests.unit.wire.vectors import VECTORS, read
 
+from airflow_handoff.compat.versions import HAS_REGIONS
+from airflow_handoff.conformance.startup import build_answer_event
+from airflow_handoff.conformance.timestamps import FIXED_TIMESTAMP
 from airflow_handoff.conformance import record
 from airflow_handoff.conformance.case import Holdings, Misbehaviour, load_cases
 from airflow_handoff.conformance.record import format_frame
@@ -171,3 +175,16 @@ def test_startup_trace_shows_resume_data():
     assert reported.startswith(
         '#0 StartupDetails {"ti_context": {"next_method": "woken", "next_kwargs": {"event": "done"}'
     )
+
+
+@pytest.mark.skipif(not HAS_REGIONS, reason="The suite sends what Airflow 3.4 sends")
+def test_answer_is_the_one_that_airflow_sends():
+    """Airflow builds the event from its row, and serializes it into the kwargs of the task."""
+    from airflow.models.hitl import HITLDetail
+    from airflow.sdk.serde import serialize
+    from airflow.sdk.timezone import utc
+
+    answer = {"chosen_options": ["yes"], "params_input": {"reason": "none"}}
+    moment = FIXED_TIMESTAMP.replace(tzinfo=utc)
+    row = SimpleNamespace(**answer, responded_at=moment, responded_by_user={"id": "1", "name": "ada"})
+    assert build_answer_event(answer) == serialize(HITLDetail.as_resume_event_payload(row))

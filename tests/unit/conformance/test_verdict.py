@@ -156,6 +156,13 @@ def test_missing_tasks_are_listed():
     assert known[-1].startswith("    and 3 more for this reason: states/skipped")
 
 
+def test_wrong_values_of_different_dimensions_are_separate_failures():
+    """The same words do not mean the same cause."""
+    failed = [CaseResult(case, "failed", (f"{case.name}: expected 3, got null",)) for case in CASES]
+    headings = [line for line in format_failures(build_report(failed)) if line.startswith("FAIL")]
+    assert sorted(line.partition("(")[2].partition(",")[0] for line in headings) == ["failed", "skipped"]
+
+
 def test_the_report_in_four_forms():
     """The text, JSON, JUnit and HTML reports agree."""
     report = build_report(

@@ -96,6 +96,17 @@ def test_a_native_task_never_runs_as_another_user_than_the_named_one(stage, monk
     assert ("default_impersonation" in run_stub(stage)) == fails
 
 
+def test_a_native_task_without_do_xcom_push_stores_no_result(stage, monkeypatch):
+    """Airflow's SDKs offer the option, and leave it to the supervisor."""
+    classpath = "airflow.dag_processing.bundles.local.LocalDagBundle"
+    bundle = {"name": "b", "classpath": classpath, "kwargs": {"path": str(stage.folder)}}
+    monkeypatch.setenv("AIRFLOW__DAG_PROCESSOR__DAG_BUNDLE_CONFIG_LIST", json.dumps([bundle]))
+    stage.dag_file = "sales"
+    stage.api.do_xcom_push = False
+    result = stage.script('set_xcom([1, 2]); set_xcom(3, "count"); succeed()')
+    assert (result.state, result.api.xcoms) == ("success", {"count": 3})
+
+
 @passes_arguments
 def test_a_call_without_arguments_passes_the_defaults_of_the_signature(stage):
     """Airflow stores none for ``purge()``."""

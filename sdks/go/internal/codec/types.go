@@ -137,6 +137,9 @@ func (f Field) hiddenBy(other Field) bool {
 // Fields returns the fields of a struct type.
 func Fields(t reflect.Type) []Field { return getTypeInfo(t).fields }
 
+// Fallback returns the embedded map that holds the keys for which a struct has no field, or nil.
+func Fallback(t reflect.Type) *Field { return getTypeInfo(t).fallback }
+
 // Find returns the position of the field with a name, or -1. If no name matches exactly, case and underscores
 // are ignored.
 func Find(fields []Field, name string) int {

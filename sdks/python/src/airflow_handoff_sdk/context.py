@@ -232,7 +232,8 @@ class XComs:
                 **self._build_task_key(task_id, dag_id, run_id),
             )
         )
-        value = revive(reply.get("value")) if decode else reply.get("value")
+        stored = reply["root"] if "root" in reply else reply.get("value")  # Airflow 3.5 sends a slice.
+        value = revive(stored) if decode else stored
         return default if value is None else value
 
     def pull_all(

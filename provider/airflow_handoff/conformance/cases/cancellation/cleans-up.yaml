@@ -17,6 +17,6 @@ expect:
   never:
   - type: SucceedTask
   - type: SetXCom
-  exit: nonzero
+  exit: failure
   exits_within: 5
 limit: 15

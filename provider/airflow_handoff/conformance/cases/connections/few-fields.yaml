@@ -13,8 +13,8 @@ expect:
     xcoms:
       return_value:
       - generic
-      - null
-      - null
-      - null
-      - null
-      - null
+      - &no-text {$in: [null, '']}
+      - *no-text
+      - *no-text
+      - {$in: [null, 0]}
+      - *no-text

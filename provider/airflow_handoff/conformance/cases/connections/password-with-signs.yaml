@@ -14,8 +14,8 @@ expect:
     xcoms:
       return_value:
       - generic
-      - null
-      - null
+      - &no-text {$in: [null, '']}
+      - *no-text
       - p@ss "wörd" %s {}\
-      - null
-      - null
+      - {$in: [null, 0]}
+      - *no-text

@@ -11,7 +11,7 @@ expect:
   - {type: CreateHITLDetailPayload, options: [Approve, Reject]}
   end: {type: AwaitInputTask}
 resume:
-  event: {chosen_options: [Approve], params_input: {}}
+  answer: {chosen_options: [Approve], params_input: {}}
 then:
   never:
   - type: SkipDownstreamTasks

@@ -11,9 +11,11 @@ expect:
   - {type: CreateHITLDetailPayload, options: [Approve, Reject]}
   end: {type: AwaitInputTask}
 resume:
-  event: {chosen_options: [Reject], params_input: {}}
+  answer: {chosen_options: [Reject], params_input: {}}
 then:
   messages:
-  - {type: SetXCom, key: skipmixin_key, value: {skipped: [route]}}
   - {type: SkipDownstreamTasks, tasks: [route]}
   end: {type: SucceedTask}
+  holdings:
+    xcoms:
+      skipmixin_key: {$either: [{followed: []}, {followed: {$absent: true}, skipped: [route]}]}

@@ -7,14 +7,10 @@ expect:
   messages:
   - type: DagFileParsingResult
     serialized_dags:
-    - data:
-        dag:
-          tasks:
-          - __var: {task_id: extract}
-          - __var: {task_id: scale}
-          - __var: {task_id: total}
-          - __var: {task_id: choose, _can_skip_downstream: true}
-          - __var: {task_id: large}
-          - __var: {task_id: small}
-          - __var: {task_id: end.close}
-    - $any: true
+      $includes:
+      - data:
+          dag:
+            dag_id: conformance_dag
+            tasks:
+              $includes:
+              - __var: {task_id: choose, _can_skip_downstream: true}

@@ -7,7 +7,8 @@ expect:
   messages:
   - type: DagFileParsingResult
     serialized_dags:
-    - data:
-        dag:
-          params: [[limit, {default: 3}]]
-    - $any: true
+      $includes:
+      - data:
+          dag:
+            dag_id: conformance_dag
+            params: [[limit, {default: 3}]]

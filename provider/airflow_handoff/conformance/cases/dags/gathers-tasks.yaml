@@ -7,9 +7,10 @@ expect:
   messages:
   - type: DagFileParsingResult
     serialized_dags:
-    - data:
-        dag:
-          task_group:
-            children:
-              end: [taskgroup, {_group_id: end, children: {end.close: [operator, end.close]}}]
-    - $any: true
+      $includes:
+      - data:
+          dag:
+            dag_id: conformance_dag
+            task_group:
+              children:
+                end: [taskgroup, {_group_id: end, children: {end.close: [operator, end.close]}}]

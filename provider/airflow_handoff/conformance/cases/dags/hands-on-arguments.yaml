@@ -1,20 +1,22 @@
-why: Task arguments are part of the serialized Dag, so that Airflow passes them to the task.
+why: The arguments of a call are in the serialized Dag, in order, so that Airflow passes them. The SDK chooses their names.
 spec: reference/native-dags.md#parsing-protocol
-proves: task-args
+proves: taskflow-dependencies
 since: '2026-10-30'
 kind: dags
 expect:
   messages:
   - type: DagFileParsingResult
     serialized_dags:
-    - data:
-        dag:
-          tasks:
-          - __var: {task_id: extract}
-          - __var: {task_id: scale, _arg_bindings: [{name: factor, kind: literal, value: 2}]}
-          - __var: {task_id: total, _arg_bindings: [{name: rows, kind: xcom, task_id: scale}]}
-          - __var: {task_id: choose}
-          - __var: {task_id: large}
-          - __var: {task_id: small}
-          - __var: {task_id: end.close}
-    - $any: true
+      $includes:
+      - data:
+          dag:
+            dag_id: conformance_dag
+            tasks:
+              $includes:
+              - __var:
+                  task_id: scale
+                  _arg_bindings:
+                    $either:
+                    - [{kind: literal, value: 2}]
+                    - [{kind: xcom, task_id: extract}, {kind: literal, value: 2}]
+              - __var: {task_id: total, _arg_bindings: [{name: {$any: 1}, kind: xcom, task_id: scale}]}

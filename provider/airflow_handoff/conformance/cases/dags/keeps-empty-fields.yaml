@@ -7,8 +7,9 @@ expect:
   messages:
   - type: DagFileParsingResult
     serialized_dags:
-    - data:
-        dag:
-          task_group:
-            $keys: [_group_id, tooltip, upstream_group_ids, downstream_group_ids, upstream_task_ids, downstream_task_ids]
-    - {$any: true}
+      $includes:
+      - data:
+          dag:
+            dag_id: conformance_dag
+            task_group:
+              $keys: [_group_id, tooltip, upstream_group_ids, downstream_group_ids, upstream_task_ids, downstream_task_ids]

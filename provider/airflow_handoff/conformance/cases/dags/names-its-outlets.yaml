@@ -7,14 +7,10 @@ expect:
   messages:
   - type: DagFileParsingResult
     serialized_dags:
-    - data:
-        dag:
-          tasks:
-          - __var: {task_id: extract}
-          - __var: {task_id: scale}
-          - __var: {task_id: total}
-          - __var: {task_id: choose}
-          - __var: {task_id: large}
-          - __var: {task_id: small}
-          - __var: {task_id: end.close, outlets: [{__type: asset, __var: {name: report}}]}
-    - $any: true
+      $includes:
+      - data:
+          dag:
+            dag_id: conformance_dag
+            tasks:
+              $includes:
+              - __var: {task_id: end.close, outlets: [{__type: asset, __var: {name: report}}]}

@@ -7,14 +7,13 @@ expect:
   messages:
   - type: DagFileParsingResult
     serialized_dags:
-    - data:
-        dag:
-          tasks:
-          - __var: {task_id: extract, downstream_task_ids: [scale]}
-          - __var: {task_id: scale, downstream_task_ids: [total]}
-          - __var: {task_id: total, downstream_task_ids: [choose]}
-          - __var: {task_id: choose, downstream_task_ids: [large, small]}
-          - __var: {task_id: large, downstream_task_ids: [end.close]}
-          - __var: {task_id: small}
-          - __var: {task_id: end.close}
-    - $any: true
+      $includes:
+      - data:
+          dag:
+            dag_id: conformance_dag
+            tasks:
+              $includes:
+              - __var: {task_id: extract, downstream_task_ids: [scale]}
+              - __var: {task_id: scale, downstream_task_ids: [total]}
+              - __var: {task_id: total, downstream_task_ids: [choose]}
+              - __var: {task_id: choose, downstream_task_ids: {$in: [[large, small], [small, large]]}}

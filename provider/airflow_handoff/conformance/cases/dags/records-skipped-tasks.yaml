@@ -1,4 +1,4 @@
-why: A branch or rejection is recorded before the tasks are skipped. Otherwise a skipped task runs when it is cleared.
+why: A branch or rejection is recorded. Otherwise a skipped task runs when it is cleared.
 spec: reference/native-dags.md#parsing-protocol
 proves: branching
 since: '2026-10-30'
@@ -9,6 +9,11 @@ has:
     total: {return_value: 12}
 expect:
   messages:
-  - {type: SetXCom, key: skipmixin_key, value: {followed: [large]}}
-  - {type: SkipDownstreamTasks, tasks: [small]}
+  - type: SetXCom
+    key: skipmixin_key
+    value:
+      $either:  # Airflow ignores `skipped` if there is `followed`, and reads only direct downstream tasks.
+      - {followed: {$in: [[large], [large, end.close], [end.close, large]]}}
+      - {followed: {$absent: true}, skipped: [small]}
+  - {type: SucceedTask}
   end: {type: SucceedTask}

@@ -7,9 +7,10 @@ expect:
   messages:
   - type: DagFileParsingResult
     serialized_dags:
-    - data:
-        dag:
-          tags: [kit]
-          start_date: 1767225600.0
-          timetable: {__var: {expression: {$in: ['@daily', 0 0 * * *]}}}
-    - $any: true
+      $includes:
+      - data:
+          dag:
+            dag_id: conformance_dag
+            tags: [kit]
+            start_date: 1767225600.0
+            timetable: {__var: {expression: {$in: ['@daily', 0 0 * * *]}}}

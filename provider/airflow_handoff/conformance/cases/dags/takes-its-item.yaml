@@ -6,8 +6,6 @@ task: scale
 start:
   dag_id: conformance_dag
   map_index: 1
-  arg_bindings:
-  - {name: factor, kind: literal, value: 2}
 has:
   xcoms:
     extract: {return_value: [5, 6, 7]}

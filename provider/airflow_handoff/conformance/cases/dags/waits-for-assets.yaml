@@ -7,10 +7,11 @@ expect:
   messages:
   - type: DagFileParsingResult
     serialized_dags:
-    - $any: true
-    - data:
-        dag:
-          timetable:
-            __type: airflow.timetables.simple.AssetTriggeredTimetable
-            __var:
-              asset_condition: {__type: asset_all, objects: [{__type: asset, name: report}]}
+      $includes:
+      - data:
+          dag:
+            dag_id: conformance_assets
+            timetable:
+              __type: airflow.timetables.simple.AssetTriggeredTimetable
+              __var:
+                asset_condition: {__type: asset_all, objects: [{__type: asset, name: report}]}

@@ -12,6 +12,6 @@ misbehave:
 expect:
   never:
   - type: SucceedTask
-  exit: nonzero
+  exit: failure
   exits_within: 5
 limit: 15

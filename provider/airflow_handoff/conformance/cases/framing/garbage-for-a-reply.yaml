@@ -12,5 +12,5 @@ misbehave:
 expect:
   never:
   - type: SucceedTask
-  exit: nonzero
+  exit: failure
 limit: 10

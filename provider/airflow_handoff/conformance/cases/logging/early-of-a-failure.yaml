@@ -5,4 +5,5 @@ task: fail
 expect:
   logs:
   - event: loading
+    or_printed: true
   exit: any

@@ -5,6 +5,7 @@ task: log_fields
 expect:
   logs:
   - event: loading
+    or_printed: true
     level: info
     logger: conformance.load
   - event: fields

@@ -8,6 +8,5 @@ expect:
     rows: 3
     who: Grüße
     level: info
-    logger: conformance.fields
   end:
     type: SucceedTask

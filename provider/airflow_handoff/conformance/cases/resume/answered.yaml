@@ -6,16 +6,11 @@ expect:
   end:
     type: AwaitInputTask
 resume:
-  event:
+  answer:
     chosen_options:
     - 'yes'
     params_input:
       reason: none
-    responded_at: '2026-11-30T10:05:00+00:00'
-    responded_by_user:
-      id: '1'
-      name: ada
-    timedout: false
 then:
   end:
     type: SucceedTask

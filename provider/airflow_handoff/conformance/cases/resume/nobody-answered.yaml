@@ -8,7 +8,7 @@ expect:
     type: AwaitInputTask
 resume:
   event:
-    error: The timeout has passed, thus the task fails.
+    error: The request has timed out.
     error_type: timeout
 then:
   end:

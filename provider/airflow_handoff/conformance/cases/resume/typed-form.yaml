@@ -15,12 +15,9 @@ expect:
   end:
     type: AwaitInputTask
 resume:
-  event:
+  answer:
     chosen_options: [OK]
     params_input: {decimal: '2.10', date: '2027-02-01', timedelta: P1DT2M}
-    responded_at: '2026-11-30T10:05:00+00:00'
-    responded_by_user: {id: '1', name: ada}
-    timedout: false
 then:
   end:
     type: SucceedTask

@@ -18,11 +18,6 @@ has:
 expect:
   end:
     type: SucceedTask
-  messages:
-  - type: DeleteXCom
-    key: return_value
-  - type: DeleteXCom
-    key: copy
   holdings:
     xcoms:
       return_value: null

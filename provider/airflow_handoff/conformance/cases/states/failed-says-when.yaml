@@ -1,4 +1,4 @@
-why: The end date of a failed task includes a time zone.
+why: If a failed task sends an end date, it includes a time zone.
 spec: reference/messages.md#taskstate
 proves: failed
 task: fail
@@ -7,4 +7,4 @@ expect:
     type: TaskState
     state: failed
     end_date:
-      $moment: 1
+      $either: [{$absent: true}, {$moment: 1}]

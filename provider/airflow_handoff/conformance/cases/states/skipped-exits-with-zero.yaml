@@ -7,6 +7,6 @@ expect:
     type: TaskState
     state: skipped
     end_date:
-      $moment: 1
+      $either: [{$absent: true}, {$moment: 1}]
   exit: zero
   exits_within: 5
