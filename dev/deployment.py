@@ -321,8 +321,9 @@ class Deployment:
         :param before_call: called before each of the worker's API calls.
         :param kill_if: asked before each of them whether to kill the worker now.
         """
-        from airflow.api_fastapi.execution_api.app import _jwt_generator
+        from airflow.api_fastapi.execution_api import app
 
+        create_generator = getattr(app, "create_jwt_generator", None) or app._jwt_generator  # Before 3.5
         calls, denied = 0, False
 
         def forward(request):
@@ -351,7 +352,7 @@ class Deployment:
         with create_session(scoped=False) as session:
             queued = session.get(TaskInstance, ti.id)
             queued.state, queued.queued_dttm = "queued", datetime.now(UTC)
-        token = _jwt_generator().generate({"sub": str(ti.id), "scope": "execution"})
+        token = create_generator().generate({"sub": str(ti.id), "scope": "execution"})
         transport = _httpx.MockTransport(forward_as_server)
         client = sdk_client.Client(base_url=f"{BASE_URL}/execution/", token=token, transport=transport)
         worker_state = create_process_state()

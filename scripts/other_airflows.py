@@ -34,13 +34,25 @@ JOURNEY = (
     "tests/model/test_doctor.py::test_dag_proves_the_start_check",
     "tests/unit/compat/test_imported_names.py",
 )
-#: These also cover votes, retries and every endpoint that can change a task.
+#: These also cover votes, retries, every endpoint that can change a task, the decorators, mapping, the
+#: guards and a program of each coordinator.
 NEWEST_TESTS = (
     *JOURNEY,
     "tests/model/test_partial_clears.py",
     "tests/model/test_start_check.py",
     "tests/model/test_recovery.py",
     "tests/model/test_generated.py",
+    "tests/model/test_mapped_items.py",
+    "tests/model/test_rejections.py",
+    "tests/model/test_protected_records.py",
+    "tests/inprocess/test_decorators.py",
+    "tests/inprocess/test_runtime.py",
+    "tests/unit/compat/test_private_names.py",
+    "tests/unit/coordinators/test_go.py",
+    "tests/unit/coordinators/test_languages.py",
+    "tests/unit/coordinators/test_like_python.py",
+    "tests/unit/coordinators/test_stub_options.py",
+    "tests/unit/coordinators/test_xcom_backend.py",
     "tests/unit/operators/test_site_settings.py::test_default_execution_timeout_does_not_end_a_wait",
     "tests/unit/operators/test_recorded_rules.py",
     "tests/unit/operators/test_set_argument.py",
@@ -118,7 +130,9 @@ def check_installation(
         return FAILED, {}
     options = ("-q", "--tb=short", "--show-capture=no", "--disable-warnings")
     command = [venv / "bin" / "python", "-m", "pytest", *options, *tests]
-    exit_code = subprocess.call(command, cwd=ROOT, env={"HANDOFF_DATABASE": "sqlite", **os.environ})
+    minor_version = ".".join(installation.release.split(".")[:2])
+    settings = {"HANDOFF_DATABASE": "sqlite", "AIRFLOW__HANDOFF__UNTESTED_AIRFLOW": minor_version}
+    exit_code = subprocess.call(command, cwd=ROOT, env={**settings, **os.environ})
     return FAILED if exit_code else PASSED, read_package_versions(venv)
 
 

@@ -204,6 +204,16 @@ def get_provider_info() -> dict[str, Any]:
                         "example": "True",
                         "default": "False",
                     },
+                    "untested_airflow": {
+                        "description": (
+                            "Non-Python tasks do not start on a minor version of Airflow that is newer than "
+                            "those that Handoff was tested with, unless this names that version."
+                        ),
+                        "version_added": "0.14.0",
+                        "type": "string",
+                        "example": "3.5",
+                        "default": "",
+                    },
                     "guards": {
                         "description": (
                             "Set this to False during an incident to turn off ``start_check``, "

@@ -65,3 +65,16 @@
   - {mira: sea, comment: early, is: refused, because: person, says: mira cannot answer yet}
   - {at: 1h, is: escalated}
   - {mira: sea, comment: now, is: answered}
+
+- why: A dependent field takes only the options for the value of its parent.
+  ask:
+    task: choice
+    options: [sea]
+    params:
+      country: {default: DE, type: string}
+      city: {default: Berlin, type: string, depends_on: country, options_map: {DE: [Berlin], FR: [Paris, Lyon]}}
+  then:
+  - {ada: sea, form: {country: FR, city: Berlin}, is: refused, says: "choose from 'Paris', 'Lyon'."}
+  - {ada: sea, form: {country: FR}, is: refused, says: "field 'city' is not an option for this value of 'country'"}
+  - {ada: sea, form: {city: Paris}, is: refused, says: "choose from 'Berlin'."}
+  - {ada: sea, form: {country: FR, city: Lyon}, is: answered, result: {params_input: {country: FR, city: Lyon}}}

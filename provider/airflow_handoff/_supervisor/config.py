@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from airflow_handoff.compat.versions import (
     HAS_COORDINATORS,
     HAS_TASK_STATE_STORE,
+    HAS_WORKER_DEFAULT_TIMEOUT,
     get_airflow_version,
     require_airflow,
 )
@@ -98,9 +99,9 @@ def needs_translation(schema: str | None) -> bool:
 
 
 def _list_translatable_schemas() -> tuple[str, ...]:
-    from airflow.sdk.execution_time.schema import get_schema_version_migrator
+    from airflow.sdk.execution_time.schema import bundle
 
-    return tuple(str(version) for version in get_schema_version_migrator()._version_values)
+    return tuple(str(version.value) for version in bundle.versions)
 
 
 def list_candidate_schemas(schema: str | None = None) -> tuple[str, ...]:
@@ -163,6 +164,14 @@ def get_state_store_backend() -> str | None:
     if not HAS_TASK_STATE_STORE:
         return None
     return _import_conf().get("workers", "state_store_backend", fallback="") or None
+
+
+def get_default_timeout() -> float | None:
+    """Return the seconds for a task without an ``execution_timeout``, unless its serialized Dag has them."""
+    if not HAS_WORKER_DEFAULT_TIMEOUT:
+        return None
+    timeout = _import_conf().gettimedelta("core", "default_task_execution_timeout")
+    return None if timeout is None else float(timeout.total_seconds())
 
 
 def is_state_cleared_on_success() -> bool:

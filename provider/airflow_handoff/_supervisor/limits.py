@@ -201,7 +201,7 @@ def read_stubs_by_queue() -> dict[str, list[Stub]]:
 
     stubs_by_queue: dict[str, list[Stub]] = {}
     for task in dags.read_all_tasks():
-        if (getattr(task, "operator_name", None) or task.task_type) in ("@task.stub", "_StubOperator"):
+        if task.operator_name == "@task.stub":
             stub = Stub(task.dag_id, task.task_id, [*list_ignored_options(task), *list_ignored_settings()])
             stubs_by_queue.setdefault(str(task.queue or "default"), []).append(stub)
     return stubs_by_queue

@@ -15,6 +15,7 @@ from typing import Any
 
 from airflow_handoff._supervisor.masking import mask_secrets
 from airflow_handoff._supervisor.replies import LogWriter, RuntimeReply, build_error_reply
+from airflow_handoff.compat.errors import AirflowSecretsBackendAccessDenied
 from airflow_handoff.compat.versions import HAS_TEAM_SECRETS
 
 _ENVIRONMENT_BACKEND = "airflow.secrets.environment_variables.EnvironmentVariablesBackend"
@@ -45,13 +46,11 @@ class Lookups:
         if name in ("GetVariable", "GetConnection"):
             return self._read_from_worker_secrets(request) or forward(request)
         reply = forward(request)
-        if (
-            name == "GetXCom"
-            and request.map_index is None
-            and (_is_missing_xcom(reply) or _is_in_loop(reply))
-        ):
+        if name != "GetXCom":
+            return reply
+        if request.map_index is None and _may_be_mapped(reply):
             return self._pull_mapped_xcoms(request, forward)
-        return reply
+        return _check_reply_type(reply, "XComResult")
 
     def _pull_mapped_xcoms(self, request: Any, forward: Callable[[Any], RuntimeReply]) -> RuntimeReply:
         """Return the values of all instances or iterations of a task, as a Python task gets them."""
@@ -59,8 +58,8 @@ class Lookups:
 
         fields = request.model_dump(exclude={"type", "map_index"})
         reply = forward(GetXComSequenceSlice(**fields, start=None, stop=None, step=None))
-        if reply.body is None or "root" not in reply.body:
-            return reply
+        if reply.body is None or reply.body["type"] != "XComSequenceSliceResult":
+            return _check_reply_type(reply, "XComSequenceSliceResult")
         values = reply.body["root"]
         # xcom_pull unwraps a single value, but an argument is a list regardless of its length.
         is_argument = request.key == "return_value" and request.task_id in self.argument_tasks
@@ -122,7 +121,7 @@ class Lookups:
             except Exception as error:
                 # The message is omitted because it can contain a connection URI.
                 problem = f"The secrets backend {type(backend).__name__} raised {type(error).__name__}"
-                if any(cls.__name__ == "AirflowSecretsBackendAccessDenied" for cls in type(error).__mro__):
+                if isinstance(error, AirflowSecretsBackendAccessDenied):
                     return build_error_reply(problem, 403)
                 self._log_message(logging.WARNING, f"{problem}. Trying the next source.", {})
                 continue
@@ -140,13 +139,22 @@ def get_secrets_team(dag_run: Any) -> str | None:
     return team_name
 
 
-def _is_missing_xcom(reply: RuntimeReply) -> bool:
-    return reply.body is not None and reply.body["type"] == "XComResult" and reply.body.get("value") is None
+def _may_be_mapped(reply: RuntimeReply) -> bool:
+    """Return whether a reply to ``GetXCom`` can stand for the instances or iterations of a task."""
+    if reply.body is None:
+        return "loop producer requires" in str(reply.error)
+    if reply.body["type"] == "XComResult":
+        return reply.body.get("value") is None
+    return bool(reply.body["type"] == "XComSequenceSliceResult")  # From Airflow 3.5, without the backend.
 
 
-def _is_in_loop(reply: RuntimeReply) -> bool:
-    """Return whether Airflow has refused one XCom because the task has one for each iteration of a loop."""
-    return "loop producer requires" in str(reply.error)
+def _check_reply_type(reply: RuntimeReply, expected_type: str) -> RuntimeReply:
+    """Replace a reply of another type with an error, because a program would read it as a missing XCom."""
+    actual_type = (reply.body or {}).get("type")
+    if reply.error or actual_type in (expected_type, "ErrorResponse"):
+        return reply
+    message = f"Airflow replied with {actual_type} instead of {expected_type}. Upgrade Handoff."
+    return build_error_reply(message, status_code=None)
 
 
 def _read_secret(backend: Any, request: Any, team_name: str | None) -> Any:

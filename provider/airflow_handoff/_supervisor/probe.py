@@ -64,7 +64,6 @@ _CONSTANTS = (
 SUPERVISOR_API = (
     "airflow.sdk.execution_time.coordinator:BaseCoordinator.execute_task"
     "(what, dag_rel_path, bundle_info, client, logger, subprocess_logs_to_stdout)",
-    "airflow.sdk.execution_time.schema:SchemaVersionMigrator._version_values",
     "airflow.sdk.log:mask_logs",
     "airflow.sdk._shared.secrets_masker:_secrets_masker",
     "airflow.sdk.api.client:XComOperations.get(dag_id, run_id, task_id, key, map_index, include_prior_dates)",
@@ -73,7 +72,7 @@ SUPERVISOR_API = (
     *(f"{_MODULE}:ActivitySubprocess.{name}" for name in _MEMBERS_SINCE_3_4 if HAS_REPORTED_TIMEOUT),
     *(entry for entry in _TEAM_API if HAS_TEAM_SECRETS),
 )
-_XCOM_SINCE_3_4 = ("_own_coordinate(ti)", "BaseXCom._load(result)", "BaseXCom._store(coordinate, map_index)")
+_XCOM_SINCE_3_4 = ("XComCoordinate(ti_id, region_id, region_index)", "BaseXCom._load(result)", "BaseXCom._store(coordinate, map_index)")
 #: The members that the process of a custom XCom backend uses.
 XCOM_BACKEND_API = (
     *(f"airflow.sdk.serde:{name}" for name in ("_match", "_extra_allowed", "import_string")),

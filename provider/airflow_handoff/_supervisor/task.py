@@ -66,6 +66,7 @@ from airflow_handoff._supervisor.xcoms import XComBackend
 
 __all__ = ["BadRequest", "BaseCoordinator", "LogWriter", "RuntimeReply", "TaskSupervisor"]
 
+RESOLVED_ARGUMENT_KINDS = ("literal", "xcom")
 _worker_log = structlog.get_logger(logger_name="airflow_handoff.coordinators")
 _SERVER_TERMINATED = str(_supervisor.SERVER_TERMINATED)
 
@@ -132,6 +133,8 @@ class TaskSupervisor(ActivitySubprocess):
         self._literal_arguments: list[str] = []
         #: The values in the stub's call that the program's schema cannot pass. A task's result is not one.
         self.lost_arguments: list[str] = []
+        #: Whether Airflow 3.5 has left an argument for the coordinator to resolve.
+        self.has_unresolved_arguments = False
         #: Whether both Airflow's schema and the program's have arguments.
         self.passes_arguments = shared_schema >= SCHEMA_WITH_ARGUMENTS
         #: Whether the task's return value is stored.
@@ -198,6 +201,10 @@ class TaskSupervisor(ActivitySubprocess):
     def _prepare_ti_context(self, ti: Any, ti_context: Any) -> Any:
         """Record the run's team and the stub's argument names, which older schemas do not have."""
         bindings = [binding.root for binding in ti_context.arg_bindings or ()]
+        if any(binding.kind not in RESOLVED_ARGUMENT_KINDS for binding in bindings):
+            self.has_unresolved_arguments = True
+            bindings = []
+            ti_context = ti_context.model_copy(update={"arg_bindings": None})  # No older schema has them.
         self._argument_fields = {
             str(binding.name): set(binding.model_dump(exclude_defaults=True)) for binding in bindings
         }

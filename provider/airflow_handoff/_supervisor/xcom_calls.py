@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 from typing import Any, ClassVar
+from uuid import UUID
 
 from airflow_handoff.compat import decimals
 from airflow_handoff.compat.envelopes import import_serde
@@ -43,10 +44,12 @@ def store_value(ti: Any, request: Any) -> Any:
     if not HAS_XCOM_COORDINATES:
         return backend.serialize_value(value=value, key=request.key, map_index=map_index, **task_key)
     is_same_task = all(getattr(ti, name) == task_key[name] for name in task_key)
+    instance_key = {}
     if is_same_task and map_index in (-1, ti.map_index):
-        coordinate = xcom._own_coordinate(ti)
-    else:
-        coordinate = xcom.XComCoordinate(**task_key)
+        instance_key["ti_id"] = ti.id
+        if ti.region_id not in (None, UUID(int=0)):  # That is the region of the Dag itself.
+            instance_key |= {"region_id": ti.region_id, "region_index": ti.region_index}
+    coordinate = xcom.XComCoordinate(**task_key, **instance_key)
     return backend._store(coordinate, map_index, request.key, value)
 
 

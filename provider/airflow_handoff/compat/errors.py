@@ -25,6 +25,14 @@ except ImportError:  # Airflow 3.1
         XComNotFound,
     )
 
+try:
+    from airflow.sdk.exceptions import AirflowSecretsBackendAccessDenied
+except ImportError:  # Airflow 3.1, and the first releases of 3.2
+
+    class AirflowSecretsBackendAccessDenied(PermissionError):  # type: ignore[no-redef]
+        """Never raised."""
+
+
 from airflow.exceptions import AirflowProviderDeprecationWarning
 
 __all__ = [
@@ -33,6 +41,7 @@ __all__ = [
     "AirflowNotFoundException",
     "AirflowProviderDeprecationWarning",
     "AirflowRescheduleException",
+    "AirflowSecretsBackendAccessDenied",
     "AirflowSkipException",
     "DownstreamTasksSkipped",
     "TaskDeferred",

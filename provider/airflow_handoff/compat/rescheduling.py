@@ -17,10 +17,16 @@ from airflow_handoff.compat.versions import HAS_RESCHEDULE_FOR_ALL_TASKS
 class _SensorLikePartial(OperatorPartial):
     """Marks its mapped task as a sensor, which Airflow does only for ``BaseSensorOperator``."""
 
-    def _expand(self, *args: Any, **kwargs: Any) -> MappedOperator:
-        task = super()._expand(*args, **kwargs)
-        task._is_sensor = True
-        return task
+    def expand(self, **kwargs: Any) -> MappedOperator:
+        return _mark_as_sensor(super().expand(**kwargs))
+
+    def expand_kwargs(self, kwargs: Any, *, strict: bool = True) -> MappedOperator:
+        return _mark_as_sensor(super().expand_kwargs(kwargs, strict=strict))
+
+
+def _mark_as_sensor(task: MappedOperator) -> MappedOperator:
+    task._is_sensor = True
+    return task
 
 
 class _SensorLikeOperator(BaseOperator):

@@ -118,6 +118,8 @@ HAS_XCOM_COORDINATES = _VERSION >= (3, 4)
 HAS_NATIVE_DAGS = _VERSION >= (3, 4)
 #: Runs and responses record a user's display name instead of the username (3.4 and later).
 HAS_DISPLAY_NAMES = _VERSION >= (3, 4)
+#: The worker, not the serialized Dag, has ``[core] default_task_execution_timeout`` (3.5 and later).
+HAS_WORKER_DEFAULT_TIMEOUT = _VERSION >= (3, 5)
 
 
 def get_installed_versions(names: tuple[str, ...]) -> dict[str, str]:

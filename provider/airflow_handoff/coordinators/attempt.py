@@ -6,6 +6,7 @@ import contextlib
 import logging
 from typing import Any
 
+from airflow_handoff._supervisor.config import get_default_timeout
 from airflow_handoff._supervisor.limits import (
     LimitUnknown,
     TaskOptions,
@@ -16,6 +17,7 @@ from airflow_handoff._supervisor.limits import (
 from airflow_handoff._supervisor.native import is_native_dag_file
 from airflow_handoff._supervisor.task import TaskSupervisor
 from airflow_handoff._supervisor.workload import Workload
+from airflow_handoff.compat.untested import describe_untested_version
 from airflow_handoff.coordinators import stubs
 from airflow_handoff.coordinators.launch import RunSettings
 from airflow_handoff.coordinators.running_task import RequestFailed, RunningTask
@@ -47,12 +49,16 @@ class Attempt:
         request_options_with_start(self._workload.client)
         self.details = self.supervisor.start_task()
         self._options = take_task_options(self.details)
+        if error_message := describe_untested_version((self.details.get("ti_context") or {}).get("next_method")):
+            return error_message
         try:
             self.supervisor.clear_xcoms(self.details)
         except Exception as error:
             return f"Cannot clear the XComs of the previous attempt: {error}"
         if self.supervisor.is_terminated:
             return None
+        if self.supervisor.has_unresolved_arguments and not self._settings.ignores_arguments:
+            return stubs.UNRESOLVED_ARGUMENTS_ERROR
         lost_fields = self.supervisor.list_lost_argument_fields(self.details)
         if lost_fields and not self._settings.ignores_arguments:
             return (
@@ -64,11 +70,14 @@ class Attempt:
     def fetch_timeout(self) -> float | None:
         """Return the Dag's ``execution_timeout`` in seconds, or log why it is not available."""
         try:
-            return self._read_options().timeout_seconds
+            seconds = self._read_options().timeout_seconds
+            if seconds is None:
+                seconds = get_default_timeout()
         except Exception as error:
             reason = str(error) or type(error).__name__
             self._log_warning(f"Cannot enforce an execution_timeout set in the Dag: {reason}")
             return None
+        return seconds or None  # Zero means no timeout.
 
     def finish(self, exit_code: int, report: Terminal | None, failure: str | None) -> str:
         """

@@ -20,6 +20,11 @@ MAPPED_ARGUMENTS_ERROR = (
     "Airflow does not pass the arguments of expand() or partial() to a @task.stub. Use @task.runtime "
     "instead. If the program selects its input by map index, set takes_arguments to false on its coordinator."
 )
+UNRESOLVED_ARGUMENTS_ERROR = (
+    "Handoff cannot pass the arguments of expand(), or the results of a mapped task, to this task's program. "
+    "Use @task.runtime instead. If the program reads its input itself, set takes_arguments to false on its "
+    "coordinator."
+)
 _RUNTIME_REMEDY = "Use `@task.runtime` to run the same program from a Python task."
 _UNNEEDED_REMEDY = "If the program does not need them, set takes_arguments to false on its coordinator."
 #: The ignored options that have a check of their own.

@@ -11,6 +11,7 @@ from airflow_handoff._airflow import accounts, assignees
 from airflow_handoff._schema import keys
 from airflow_handoff._store import inbox, variables
 from airflow_handoff._store.records import RequestRecord, TaskKey
+from airflow_handoff.compat.untested import describe_untested_version
 from airflow_handoff.compat.versions import HAS_PARAM_SCHEMAS, IS_UNTESTED, LATEST_TESTED
 from airflow_handoff.coordinators.languages import Language
 from airflow_handoff.doctor import database, deployment, exercises, files, guards, patches, runtimes
@@ -155,7 +156,8 @@ def _check_version_limits(versions: dict[str, str]) -> Iterator[DoctorFinding]:
     if IS_UNTESTED:
         tested_version = ".".join(map(str, LATEST_TESTED))
         message = f"Handoff was tested up to Airflow {tested_version}, not with {airflow_version}"
-        yield DoctorFinding("untested-version", "warning", "Airflow", message, "upgrade Handoff")
+        advice = describe_untested_version() or "upgrade Handoff"
+        yield DoctorFinding("untested-version", "warning", "Airflow", message, advice)
     parts = fastapi_version.split(".")
     if airflow_version.startswith("3.2.") and len(parts) > 1 and parts[1].isdigit() and int(parts[1]) >= 137:
         message = f"Airflow {airflow_version} does not start with fastapi {fastapi_version}"

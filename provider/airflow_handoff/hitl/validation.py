@@ -187,6 +187,22 @@ def _find_form_errors(
     if check_values:
         for field in form.values():
             yield from _find_value_errors(field, fields)
+        values = {name: fields.get(name, field.value) for name, field in form.items()}
+        for field in form.values():
+            yield from _find_dependent_option_errors(field, values)
+
+
+def _find_dependent_option_errors(field: FormField, values: Mapping[str, Any]) -> Iterator[str]:
+    """Apply ``depends_on`` and ``options_map``, as Airflow 3.5 does. Stored keys are JSON."""
+    parent = field.schema.get("depends_on")
+    if not isinstance(parent, str) or values[field.name] is None:
+        return
+    options_by_key = {str(key): options for key, options in field.schema.get("options_map", {}).items()}
+    parent_value = values.get(parent)
+    allowed = options_by_key.get(str(parent_value), options_by_key.get(json.dumps(parent_value), []))
+    if values[field.name] not in allowed:
+        remedy = f"choose from {_quote_names(allowed)}" if allowed else "leave it empty"
+        yield f"field {field.name!r} is not an option for this value of {parent!r}: {remedy}."
 
 
 def _find_value_errors(field: FormField, fields: Mapping[str, Any]) -> Iterator[str]:

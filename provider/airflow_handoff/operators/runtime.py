@@ -37,6 +37,7 @@ from airflow_handoff.compat.errors import (  # noqa: E402
 from airflow_handoff.compat.rescheduling import ReschedulableOperator  # noqa: E402
 from airflow_handoff.compat.suspension import FAIL_METHOD, defer_to_trigger, get_resume_delay, suspend_task  # noqa: E402
 from airflow_handoff.compat.taskflow import DecoratedOperator, TaskDecorator, task_decorator_factory  # noqa: E402
+from airflow_handoff.compat.untested import describe_untested_version  # noqa: E402
 from airflow_handoff.coordinators.arguments import (  # noqa: E402
     InvalidArguments,
     bind_arguments,
@@ -153,6 +154,8 @@ class ExternalRuntimeOperator(ReschedulableOperator):
         from airflow_handoff._supervisor.bridge import TaskBridge
         from airflow_handoff.coordinators.run import Run
 
+        if error_message := describe_untested_version(resumed[0] if resumed else None):
+            raise ProgramFailed(error_message)
         capture = _ResultCapture(TaskBridge(context["ti"], context.get("dag_run")), context)
         try:
             with Run(final=False) as run:

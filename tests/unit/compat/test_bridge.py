@@ -130,3 +130,24 @@ def test_records_below_the_level_of_the_task_are_logged():
     with structlog.testing.capture_logs() as records:
         TaskBridge(TI, dag_run=None).log_message(logging.DEBUG, "100%s", {"rows": 3})
     assert records == [{"event": "100%s", "rows": 3, "log_level": "debug"}]
+
+
+@pytest.mark.parametrize("has_backend", [False, True])
+def test_slice_in_reply_to_a_pull_is_the_list_of_a_mapped_task(has_backend, connect, monkeypatch):
+    """Airflow 3.5 replies in this way. Stubs share the code."""
+    stored = list(KEPT.values())
+    if has_backend:
+        monkeypatch.setenv("AIRFLOW__CORE__XCOM_BACKEND", f"{__name__}.Elsewhere")
+        stored = list(KEPT)
+    connect(*[comms.XComSequenceSliceResult(root=stored)] * 2)
+    body = send_request(comms.GetXCom(key="k", **TASK)).body
+    assert body == {"type": "XComResult", "key": "k", "value": [[1, 2], "two"]}
+
+
+@pytest.mark.parametrize("earlier_replies", [[], [comms.XComResult(key="k", value=None)]])
+@pytest.mark.parametrize("reply", [None, comms.OKResponse(ok=True)])
+def test_unknown_reply_to_a_pull_is_an_error(earlier_replies, reply, connect):
+    connect(*earlier_replies, reply)
+    result = send_request(comms.GetXCom(key="k", **TASK))
+    assert result.body is None
+    assert "Upgrade Handoff" in result.error["detail"]["message"]

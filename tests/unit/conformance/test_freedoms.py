@@ -19,7 +19,11 @@ pytestmark = [
 
 CANCELLATION = """
 def cancel(*_):
-    raise End("TaskState", state="failed")
+    write([int.from_bytes(b"last"), {"type": "TaskState", "state": "failed"}])
+    received = b""
+    while b"last" not in received:  # The signal can interrupt another reply.
+        received += comm.recv(4096)
+    os._exit(0)
 
 
 __import__("signal").signal(15, cancel)

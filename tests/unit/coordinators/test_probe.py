@@ -32,10 +32,3 @@ def test_probe_reports_changed_methods_and_attributes(monkeypatch: pytest.Monkey
     monkeypatch.delattr(ActivitySubprocess, "_terminal_state")
     with pytest.raises(EnvironmentUnfit, match=r"_handle_request .*req_id.*\._terminal_state "):
         check_supervisor_api()
-
-
-def test_probe_covers_the_schema_migrator(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Its private list of versions decides which programs can run."""
-    monkeypatch.delattr("airflow.sdk.execution_time.schema.SchemaVersionMigrator._version_values")
-    with pytest.raises(EnvironmentUnfit, match="_version_values"):
-        check_supervisor_api()

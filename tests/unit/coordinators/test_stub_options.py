@@ -5,10 +5,12 @@ from __future__ import annotations
 import getpass
 import json
 import sys
+from types import SimpleNamespace
 
 import pytest
 
 from airflow_handoff._supervisor import config, limits
+from airflow_handoff.compat import untested
 from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_REGIONS
 from airflow_handoff.coordinators.base import SubprocessCoordinator
 from airflow_handoff.coordinators.launch import Launch
@@ -16,6 +18,7 @@ from airflow_handoff.coordinators.launch import Launch
 pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on")
 passes_arguments = pytest.mark.skipif(not HAS_REGIONS, reason="stubs receive arguments from Airflow 3.4 on")
 WORKER = getpass.getuser()
+ASK_METHOD = "handoff_sdk.ask_human"
 OLD_SCHEMA = "2026-06-16"
 
 
@@ -216,3 +219,40 @@ def test_a_stub_after_a_loop_gets_all_iterations(stage, results):
         schema=config.SCHEMA_WITH_ARGUMENTS,
     )
     assert result.api.xcoms == {"return_value": results}
+
+
+@passes_arguments
+@pytest.mark.parametrize("takes_arguments", [None, False])
+def test_an_argument_that_airflow_leaves_unresolved_fails_the_stub(stage, monkeypatch, takes_arguments):
+    """Airflow 3.5 has such kinds for mapped tasks. Here, an older kind stands in for them."""
+    monkeypatch.setattr("airflow_handoff._supervisor.task.RESOLVED_ARGUMENT_KINDS", ("literal",))
+    stage.api.arg_bindings = [{"name": "row", "kind": "xcom", "task_id": "rows"}]
+    errors = run_stub(stage, schema=config.SCHEMA_WITH_ARGUMENTS, takes_arguments=takes_arguments)
+    assert ("Use @task.runtime" in errors) == (takes_arguments is None)
+
+
+@pytest.mark.parametrize(
+    ("seconds", "is_on_the_worker", "expected"),
+    [(None, True, 600), (None, False, None), (0.0, True, None), (0.0, False, None), (5.0, True, 5)],
+)
+def test_timeout_of_a_stub(monkeypatch, seconds, is_on_the_worker, expected):
+    """Zero means none. Before Airflow 3.5, the Dag has the default, and None is an explicit choice."""
+    from airflow_handoff.coordinators.attempt import Attempt
+
+    monkeypatch.setenv("AIRFLOW__CORE__DEFAULT_TASK_EXECUTION_TIMEOUT", "600")
+    monkeypatch.setattr(config, "HAS_WORKER_DEFAULT_TIMEOUT", is_on_the_worker)
+    attempt = Attempt(workload=None, supervisor=None, settings=None)
+    attempt._options = limits.TaskOptions(timeout_seconds=seconds, ignored=[])
+    assert attempt.fetch_timeout() == expected
+
+
+@pytest.mark.parametrize(
+    ("setting", "next_method", "starts"),
+    [("", None, False), ("3.8", None, False), ("3.9", None, True), ("", "woken", False), ("", ASK_METHOD, True)],
+)
+def test_an_untested_airflow_must_be_named(stage, monkeypatch, setting, next_method, starts):
+    """The setting expires with the next minor version, and an answer still reaches its program."""
+    monkeypatch.setattr(untested, "versions", SimpleNamespace(IS_UNTESTED=True, get_airflow_version=lambda: (3, 9)))
+    monkeypatch.setenv("AIRFLOW__HANDOFF__UNTESTED_AIRFLOW", setting)
+    stage.api.next_method = next_method
+    assert ("[handoff] untested_airflow = 3.9" in run_stub(stage)) != starts

@@ -1,0 +1,24 @@
+"""Keep non-Python tasks from starting on an untested Airflow, whose replies could mean something else."""
+
+from __future__ import annotations
+
+from airflow_handoff.compat import settings, versions
+
+#: The ``next_method`` with which the SDKs resume after an answer.
+_ASK_METHOD = "handoff_sdk.ask_human"
+
+
+def describe_untested_version(next_method: str | None = None) -> str | None:
+    """Return why a program must not start, if so.
+
+    :param next_method: The method in which the task resumes. An answer to ``ask_human`` must not be lost.
+    """
+    if not versions.IS_UNTESTED or next_method == _ASK_METHOD:
+        return None
+    version = ".".join(map(str, versions.get_airflow_version() or ()))
+    if settings.get_text("untested_airflow") == version:
+        return None
+    return (
+        f"Non-Python tasks do not start, because this release of Handoff was not tested with Airflow {version}. "
+        f"Upgrade Handoff. To run them anyway, set [handoff] untested_airflow = {version} on the workers."
+    )
