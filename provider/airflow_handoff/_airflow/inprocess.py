@@ -131,12 +131,9 @@ def load_dags(path: Path) -> dict[str, DAG]:
 def write_dag(dag: DAG) -> None:
     """Serialize *dag* to the database, as the Dag processor does."""
     from airflow.dag_processing.collection import update_dag_parsing_results_in_db
+    from airflow.serialization.serialized_objects import LazyDeserializedDAG
     from airflow.utils.session import create_session
 
-    try:
-        from airflow.serialization.definitions.dag import LazyDeserializedDAG  # type: ignore[attr-defined]
-    except ImportError:
-        from airflow.serialization.serialized_objects import LazyDeserializedDAG
     parameters = inspect.signature(update_dag_parsing_results_in_db).parameters
     options: dict[str, Any] = {}
     if "files_parsed" in parameters:  # Not in 3.1.0.

@@ -339,7 +339,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "Makes the scheduler wait for the date until which a program has rescheduled itself.",
             versions="3.1",
             is_applicable=lambda: not HAS_RESCHEDULE_FOR_ALL_TASKS,
-            requires=("airflow.sdk.definitions.mappedoperator:OperatorPartial._expand",),
+            requires=("airflow.sdk.definitions.mappedoperator:OperatorPartial.expand_kwargs(strict)",),
             reach="internal",
         ),
         Patch(

@@ -173,7 +173,7 @@ def render_manifest(name: str, schema: str = DEFAULT_SCHEMA) -> str:
     ]
     if schema != DEFAULT_SCHEMA:
         lines.append(f"oldest_schema_version: '{DEFAULT_SCHEMA}'")
-    dimensions = load_known_dimensions().newest
+    dimensions = load_known_dimensions().released
     for section in ("states", "capabilities"):
         lines.append(f"{section}:")
         for entry, modes in group_by_entry_and_mode(dimensions.list_section_names(section)).items():
@@ -193,7 +193,7 @@ def render_target_guide(title: str, schema: str = DEFAULT_SCHEMA) -> str:
         "Report any other task as `removed`.\n\n"
         "Before it connects, the program must log `loading` at info level to the logger `conformance.load`.\n"
     ]
-    newest = load_known_dimensions().newest
+    newest = load_known_dimensions().released
     cases = [case.convert_to_format(newest) for case in load_cases()]
     for tier, tasks in group_tasks_by_tier(cases, schema).items():
         heading = _TIER_HEADINGS.get(tier, f"Tasks that require supervisor schema {tier}")
@@ -212,7 +212,7 @@ def render_target_guide(title: str, schema: str = DEFAULT_SCHEMA) -> str:
 
 def render_config_entry(manifest: str) -> str:
     """Return the entry of ``handoff.toml`` for a manifest that claims nothing."""
-    dimensions = load_known_dimensions().newest.dimensions
+    dimensions = load_known_dimensions().released.dimensions
     unmet_lines = "".join(
         f'  "{dimension.name}",\n'
         for dimension in dimensions

@@ -72,7 +72,11 @@ SUPERVISOR_API = (
     *(f"{_MODULE}:ActivitySubprocess.{name}" for name in _MEMBERS_SINCE_3_4 if HAS_REPORTED_TIMEOUT),
     *(entry for entry in _TEAM_API if HAS_TEAM_SECRETS),
 )
-_XCOM_SINCE_3_4 = ("XComCoordinate(ti_id, region_id, region_index)", "BaseXCom._load(result)", "BaseXCom._store(coordinate, map_index)")
+_XCOM_SINCE_3_4 = (
+    "XComCoordinate(ti_id, region_id, region_index)",
+    "BaseXCom._load(result)",
+    "BaseXCom._store(coordinate, map_index)",
+)
 #: The members that the process of a custom XCom backend uses.
 XCOM_BACKEND_API = (
     *(f"airflow.sdk.serde:{name}" for name in ("_match", "_extra_allowed", "import_string")),

@@ -108,6 +108,12 @@ class DimensionList:
         """The newest format, without the dimensions that it has replaced."""
         return (self, *self.later)[-1].drop_replaced()
 
+    @property
+    def released(self) -> DimensionList:
+        """The newest format without later additions, which Airflow's released validator would refuse."""
+        newest = self.newest
+        return replace(newest, dimensions=tuple(filter(newest.has_from_start, newest.dimensions)))
+
     def get_format(self, revision: str) -> DimensionList:
         """Return the list of this or a later format."""
         return next(

@@ -10,6 +10,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from airflow_handoff.compat import settings
+from airflow_handoff.compat.errors import TaskDeferred
 from airflow_handoff.compat.executors import uses_edge
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_EARLY_RESUME
 
@@ -71,7 +72,6 @@ def defer_to_trigger(
     :param method_name: The method to resume with.
     :param timeout: The timeout, if any.
     """
-    from airflow_handoff.compat.errors import TaskDeferred
 
     trigger: Any = _SerializedTrigger(classpath, kwargs)
     raise TaskDeferred(trigger=trigger, method_name=method_name, kwargs={}, timeout=timeout)

@@ -262,8 +262,12 @@ def _read_bindings(case: Case, target: Target) -> Any:
     """Return the arguments that the target declares for a native task, which Airflow sends back to it."""
     record = _run_program(case.model_copy(update={"kind": "dags", "misbehave": []}), target)
     with contextlib.suppress(LookupError, TypeError, AttributeError):  # Other cases check the Dags.
-        dags = {entry["data"]["dag"]["dag_id"]: entry["data"] for entry in record.requests[0]["serialized_dags"]}
-        tasks = {task["__var"]["task_id"]: task["__var"] for task in dags[case.start["dag_id"]]["dag"]["tasks"]}
+        dags = {
+            entry["data"]["dag"]["dag_id"]: entry["data"] for entry in record.requests[0]["serialized_dags"]
+        }
+        tasks = {
+            task["__var"]["task_id"]: task["__var"] for task in dags[case.start["dag_id"]]["dag"]["tasks"]
+        }
         return tasks[case.task]["_arg_bindings"]
     return None
 

@@ -49,7 +49,9 @@ class Attempt:
         request_options_with_start(self._workload.client)
         self.details = self.supervisor.start_task()
         self._options = take_task_options(self.details)
-        if error_message := describe_untested_version((self.details.get("ti_context") or {}).get("next_method")):
+        if error_message := describe_untested_version(
+            (self.details.get("ti_context") or {}).get("next_method")
+        ):
             return error_message
         try:
             self.supervisor.clear_xcoms(self.details)

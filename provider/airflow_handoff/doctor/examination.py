@@ -104,7 +104,10 @@ def check_requests() -> Iterator[DoctorFinding]:
         yield DoctorFinding("inbox-hidden", "warning", f"role {role}", message, advice)
     for record in abandoned_records:
         message = "none of the assignees can log in any longer"
-        advice = "reassign it: handoff reassign REQUEST --from USER --to USER"
+        advice = (
+            "reactivate an assignee, or reassign it unless it has allow_delegation=False: "
+            "handoff reassign REQUEST --from USER --to USER"
+        )
         yield DoctorFinding("nobody-left", "warning", _format_request_name(record), message, advice)
     for record in undelivered_records:
         message = "no notification could be delivered"

@@ -46,7 +46,7 @@ def test_tiers_are_those_of_airflows_specification() -> None:
     ]
     assert found.gate.name == "native-dag-authoring"
     assert len(found.list_group_dimensions("states")) == 8
-    assert len(found.list_group_dimensions("runtime")) == 16
+    assert len(found.list_group_dimensions("runtime")) == 18
     assert [d.name for d in found.list_group_dimensions("native") if not d.conditional] == [
         "native-dag-authoring"
     ]

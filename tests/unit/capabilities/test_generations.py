@@ -84,6 +84,27 @@ def test_our_manifests_and_new_ones_have_the_entries_of_airflows():
         assert declared(text).keys() == declared(GO).keys()
 
 
+@pytest.mark.parametrize(
+    ("entry", "row", "tier"),
+    [
+        ("custom-xcom-backend: {supported: true, since: 3.5.0}", "custom-xcom-backend", "MAY"),
+        ("timetable: {supported: true}", "timetable", "MAY"),
+        ("setup-teardown: {supported: true}", "setup-teardown", "MAY"),
+        ("task-test: {supported: true}", "task-test", "SHOULD"),
+        (
+            "dag-result: {dag-definition: {supported: true}, stub-task-handler: {supported: true}}",
+            "dag-result.stub-task-handler",
+            "MAY",
+        ),
+    ],
+)
+def test_dimension_of_the_next_airflow_is_known(entry, row, tier):
+    """A manifest can declare it, and others need not."""
+    assert check(f"{GO}  {entry}\n") == (0, [], [])
+    shown_tier, *marks = rows("new.yaml", RELEASED / "java.yaml")[row]
+    assert (shown_tier.startswith(tier), marks) == (True, ["?", "○"])
+
+
 def test_matrix_mixes_formats():
     """Renamed dimensions share a row under the newest name, and a replaced one keeps its own."""
     older = DATA / "java-first-generation.json", DATA / "ts-third-generation.yaml"
@@ -135,10 +156,6 @@ def test_name_from_an_earlier_format_is_a_warning():
 @pytest.mark.parametrize(
     ("entry", "row"),
     [
-        # Airflow added the first three after 3.4.
-        ("timetable: {supported: true}", "timetable"),
-        ("task-test: {supported: true}", "task-test"),
-        ("custom-xcom-backend: {supported: true, since: 3.5.0}", "custom-xcom-backend"),
         ("dag-tags: {supported: true}", "dag-tags"),
         ("asset-event-write: {supported: true}", "asset-event-write"),
         ("deadlines: {dag-definition: {supported: true}}", "deadlines.dag-definition"),
@@ -162,7 +179,7 @@ def test_unknown_dimension_is_a_warning_and_a_row(entry, row):
         ("  native: {supported: true}", "dag-definition: {"),
         ("native-dag-authoring: {supported: true}", "Remove one"),
         ("'a` | <b>': {supported: true}", "lowercase"),
-        ("timetable: {supported: 'yes'}", "without quotes"),
+        ("deadlines: {supported: 'yes'}", "without quotes"),
     ],
 )
 def test_mistake_is_an_error_and_not_a_row(entry, fix):
@@ -199,14 +216,14 @@ def test_one_wrong_character_is_a_misspelling_but_a_related_dimension_is_not(nam
 def test_next_format_needs_only_data(monkeypatch):
     """It renames the gate and a mode, and adds a group with a MUST."""
     data = yaml.safe_load(Path(dimensions.__file__).with_name("dimensions.yaml").read_text())
-    data["revisions"].append("3.5")
-    data["runtime"]["timetable"] = {"tier": "MUST", "since": "3.5", "means": "Use a timetable"}
-    data["formats"]["3.5"] = {
+    data["revisions"].append("3.6")
+    data["runtime"]["calendar"] = {"tier": "MUST", "since": "3.6", "means": "Use a calendar"}
+    data["formats"]["3.6"] = {
         "groups": {**data["formats"]["3.4"]["groups"], "scheduling": "Scheduling"},
         "changes": {
             "native-dag-authoring": {"name": "authoring"},
             "dynamic-task-mapping.stub": {"name": "mapped-tasks.handler"},
-            "timetable": {"group": "scheduling"},
+            "calendar": {"group": "scheduling"},
         },
     }
     manifest = yaml.safe_load(GO.replace("dag-definition-authoring", "authoring"))
@@ -218,10 +235,10 @@ def test_next_format_needs_only_data(monkeypatch):
     )
     try:
         assert check(GO) == (0, [], [])
-        assert ["timetable" in error["message"] for error in check(yaml.safe_dump(manifest))[1]] == [True]
+        assert ["calendar" in error["message"] for error in check(yaml.safe_dump(manifest))[1]] == [True]
         assert check(
             yaml.safe_dump(manifest).replace(
-                "capabilities:\n", "capabilities:\n  timetable: {supported: true}\n"
+                "capabilities:\n", "capabilities:\n  calendar: {supported: true}\n"
             )
         ) == (0, [], [])
         found = rows(DATA / "ts-third-generation.yaml", RELEASED / "java.yaml", "new.yaml")
@@ -229,7 +246,7 @@ def test_next_format_needs_only_data(monkeypatch):
         dimensions.load_known_dimensions.cache_clear()
     assert found["authoring"] == ["SHOULD", "?", "?", "?"]
     assert found["mapped-tasks.handler"] == ["MAY", "—", "—", "—"]
-    assert list(found.items())[-1] == ("timetable", ["MUST", "○", "○", "?"])
+    assert list(found.items())[-1] == ("calendar", ["MUST", "○", "○", "?"])
 
 
 def test_sdks_with_the_same_name_can_share_a_matrix():

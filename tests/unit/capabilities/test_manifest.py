@@ -82,7 +82,12 @@ def test_published_schema_completes_dimensions() -> None:
         **schema["properties"]["states"]["properties"],
         **schema["properties"]["capabilities"]["properties"],
     }
-    assert set(offered) == {*load_known_dimensions().by_any_name, "mapped-tasks", "task-callbacks"}
+    assert set(offered) == {
+        *load_known_dimensions().by_any_name,
+        "mapped-tasks",
+        "task-callbacks",
+        "dag-result",
+    }
     assert offered["task-logging"]["description"].startswith("MUST: ")
     jsonschema.validate({**sound(), "$schema": "x.json"}, schema)
     for wrong in ({"task-loging": {"supported": True}}, {"task-logging": {"supported": "yes"}}):

@@ -100,7 +100,7 @@ def test_options_are_read_for_plain_and_mapped_stubs(monkeypatch: pytest.MonkeyP
 
 def test_doctor_lists_default_impersonation_for_each_stub(monkeypatch: pytest.MonkeyPatch) -> None:
     """It replaces the ``run_as_user`` of a task."""
-    stub = SimpleNamespace(dag_id="d", task_id="t", task_type="_StubOperator", queue="go", is_mapped=False)
+    stub = SimpleNamespace(dag_id="d", task_id="t", operator_name="@task.stub", queue="go", is_mapped=False)
     monkeypatch.setattr("airflow_handoff._store.dags.read_all_tasks", lambda: [stub])
     monkeypatch.setenv("AIRFLOW__CORE__DEFAULT_IMPERSONATION", "another-user")
     assert read_stubs_by_queue() == {"go": [("d", "t", ["[core] default_impersonation"])]}

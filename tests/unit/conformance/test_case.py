@@ -43,7 +43,10 @@ def test_dimension_coverage():
     assert [name for name in shown if not negative[name]] == []
     native = {d.name for d in load_known_dimensions().dimensions if d.group == "native"}
     assert {*shown, *native} ^ set(proven) == {
-        "task-test", "dag-result.dag-definition", "setup-teardown", "timetable",
+        "task-test",
+        "dag-result.dag-definition",
+        "setup-teardown",
+        "timetable",
         *("object-store", "trigger-dag-run", "dag-callbacks", "edge-labels", "task-loops"),
         *("asset-definition", "task-callbacks.dag-definition"),
     }

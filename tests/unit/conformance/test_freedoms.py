@@ -125,7 +125,7 @@ def test_target_that_takes_every_freedom_passes(tmp_path):
 @pytest.mark.parametrize(
     ("name", "old", "new"),
     [
-        ("deadline/while-it-works", 'def cancel(*_):\n', "def cancel(*_):\n    os._exit(0)\n"),
+        ("deadline/while-it-works", "def cancel(*_):\n", "def cancel(*_):\n    os._exit(0)\n"),
         ("logging/early", "print(event, file=sys.stderr)", "pass"),
         ("dags/sets-task-options", ', retries=2, pool="kit"', ""),
         ("dags/hands-on-arguments", "enumerate(arguments)", "enumerate(reversed(arguments))"),

@@ -11,15 +11,14 @@ import pytest
 from tests.unit.wire.vectors import VECTORS, read
 
 from airflow_handoff.compat.versions import HAS_REGIONS
-from airflow_handoff.conformance.startup import build_answer_event
-from airflow_handoff.conformance.timestamps import FIXED_TIMESTAMP
 from airflow_handoff.conformance import record
 from airflow_handoff.conformance.case import Holdings, Misbehaviour, load_cases
 from airflow_handoff.conformance.record import format_frame
 from airflow_handoff.conformance.runner import make_target, run_case
-from airflow_handoff.conformance.startup import build_startup_details
+from airflow_handoff.conformance.startup import build_answer_event, build_startup_details
 from airflow_handoff.conformance.stores import Stores
 from airflow_handoff.conformance.supervisor import FakeSupervisor
+from airflow_handoff.conformance.timestamps import FIXED_TIMESTAMP
 from airflow_handoff.wire.messages import parse_response
 from airflow_handoff.wire.requests import TERMINAL
 

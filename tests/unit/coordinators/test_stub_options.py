@@ -248,11 +248,19 @@ def test_timeout_of_a_stub(monkeypatch, seconds, is_on_the_worker, expected):
 
 @pytest.mark.parametrize(
     ("setting", "next_method", "starts"),
-    [("", None, False), ("3.8", None, False), ("3.9", None, True), ("", "woken", False), ("", ASK_METHOD, True)],
+    [
+        ("", None, False),
+        ("3.8", None, False),
+        ("3.9", None, True),
+        ("", "woken", False),
+        ("", ASK_METHOD, True),
+    ],
 )
 def test_an_untested_airflow_must_be_named(stage, monkeypatch, setting, next_method, starts):
     """The setting expires with the next minor version, and an answer still reaches its program."""
-    monkeypatch.setattr(untested, "versions", SimpleNamespace(IS_UNTESTED=True, get_airflow_version=lambda: (3, 9)))
+    monkeypatch.setattr(
+        untested, "versions", SimpleNamespace(IS_UNTESTED=True, get_airflow_version=lambda: (3, 9))
+    )
     monkeypatch.setenv("AIRFLOW__HANDOFF__UNTESTED_AIRFLOW", setting)
     stage.api.next_method = next_method
     assert ("[handoff] untested_airflow = 3.9" in run_stub(stage)) != starts

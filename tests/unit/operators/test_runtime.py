@@ -19,7 +19,12 @@ from airflow_handoff.bundles.readers import pack_executable
 from airflow_handoff.compat import untested
 from airflow_handoff.coordinators.arguments import InvalidArguments, bind_arguments
 from airflow_handoff.coordinators.launch import CoordinatorMisconfigured
-from airflow_handoff.operators.runtime import ExternalRuntimeOperator, ProgramFailed, check_function, resolve_runtime
+from airflow_handoff.operators.runtime import (
+    ExternalRuntimeOperator,
+    ProgramFailed,
+    check_function,
+    resolve_runtime,
+)
 
 
 def test_arguments_keep_their_order_and_are_json():
@@ -274,6 +279,8 @@ def test_function_body_is_rejected():
 
 def test_program_does_not_start_on_an_untested_airflow(monkeypatch):
     """The error names the setting."""
-    monkeypatch.setattr(untested, "versions", SimpleNamespace(IS_UNTESTED=True, get_airflow_version=lambda: (3, 9)))
+    monkeypatch.setattr(
+        untested, "versions", SimpleNamespace(IS_UNTESTED=True, get_airflow_version=lambda: (3, 9))
+    )
     with pytest.raises(ProgramFailed, match=r"\[handoff\] untested_airflow = 3\.9"):
         ExternalRuntimeOperator(task_id="t", runtime=EXECUTABLE).execute({})
