@@ -19,6 +19,6 @@ def describe_untested_version(next_method: str | None = None) -> str | None:
     if settings.get_text("untested_airflow") == version:
         return None
     return (
-        f"Non-Python tasks do not start, because this release of Handoff was not tested with Airflow {version}. "
+        f"Non-Python tasks do not start, because Handoff was not tested with Airflow {version}. "
         f"Upgrade Handoff. To run them anyway, set [handoff] untested_airflow = {version} on the workers."
     )

@@ -121,7 +121,10 @@ def test_bundle_in_a_class_path_is_moved_without_the_other_entries(tmp_path, mon
     """The copy runs in another directory, where a relative entry would be missing."""
     monkeypatch.chdir(tmp_path)
     write_reference(tmp_path)
-    script = f'IFS=:; set -f; set -- $1 "$2" "$3"; test "$1" != "{tmp_path}/target.py" -a -f "$2" && exec "$0" "$1" "$3" "$4"'
+    script = (
+        'IFS=:; set -- $1 "$2" "$3"; '
+        f'test "$1" != "{tmp_path}/target.py" -a -f "$2" && exec "$0" "$1" "$3" "$4"'
+    )
     command = ["sh", "-c", script, sys.executable, "target.py:beside"]
     done = run("run", "--only", "bundle/runs-elsewhere", "--bundle", "target.py", "--", *command)
     assert done.exit_code == 0, done.output

@@ -1,4 +1,4 @@
-"""A correct target that takes each freedom of Airflow's protocol passes. ``test_miniatures.py`` has wrong ones."""
+"""A target that takes each freedom of the protocol passes. ``test_miniatures.py`` has wrong ones."""
 
 # ruff: noqa: D103 - the test names state the expected behavior
 
@@ -79,11 +79,12 @@ if details["type"] == "DagFileParseRequest":
     sys.exit(report_dags())
 TASKS |= {"choose": choose, "approve": approve}
 ti, context ="""
+STALE_KEYS = 'context["xcom_keys_to_clear"] or ()'
 #: Each freedom, as a replacement in the reference target.
 FREEDOMS = {
     "SIGTERM is reported as a failure, with exit code 0": ("\nlogs = None\n", CANCELLATION),
-    "TaskState has no end date": ('in ("DeferTask", "AwaitInputTask")', 'in ("DeferTask", "AwaitInputTask", "TaskState")'),
-    "old XComs are deleted in any order": ('context["xcom_keys_to_clear"] or ()', 'reversed(context["xcom_keys_to_clear"] or ())'),
+    "TaskState has no end date": ('"AwaitInputTask") else', '"AwaitInputTask", "TaskState") else'),
+    "old XComs are deleted in any order": (STALE_KEYS, f"reversed({STALE_KEYS})"),
     "early records are printed": ("BUFFERED.append(data)", "print(event, file=sys.stderr)"),
     "a connection has zero values for nulls": (
         '    return [db["conn_type"]',
