@@ -188,9 +188,11 @@ class Page(HTMLParser):
         return self.enter("saved", json.dumps(saved)).press("Restore them")
 
     def can_press(self, label):
-        """Return the enabled button whose text starts with *label*, if there is one."""
-        enabled = (one for one in self.buttons if "disabled" not in one)
-        return next((one for one in enabled if one.get("aria-label", one["text"]).startswith(label)), None)
+        """Return the enabled button whose text starts with *label*, or else whose option it is."""
+        enabled = [one for one in self.buttons if "disabled" not in one]
+        matches = [one for one in enabled if one.get("aria-label", one["text"]).startswith(label)]
+        matches += [one for one in enabled if (one.get("name"), one.get("value")) == ("option", label)]
+        return next(iter(matches), None)
 
     def press(self, label):
         """Submit a form, let the tasks run, and return the next page."""

@@ -130,7 +130,7 @@ def test_delegate_of_two_votes_for_the_group_that_needs_it(airflow, voters):
         run.delegate(user, "dan")
     run.advance()
     page = airflow.call("dan", "GET", f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=ask")
-    assert "on behalf of <bdi>Cleo Example" in page.text
+    assert "answering for <bdi>Cleo Example" in page.text
     run.approve(*voters)
     assert run.received
 

@@ -47,8 +47,8 @@ def test_bulk_answer_leaves_out_requests_whose_page_shows_more(airflow):
     run.answer("choose", "EU")
     run.answer("form", "OK", drop_tables=True)
     summary = approve_all(run)
-    assert "/cleanup) depends on values that were entered earlier" in summary
-    assert "/release) has later tasks that cannot run" in summary
+    assert ") depends on values that were entered earlier" in summary
+    assert ") has later steps that cannot happen" in summary
     assert [run.state(name) for name in ("plain", "cleanup", "release")] == ["success", "pending", "pending"]
     run.answer("cleanup", "Approve")
 
@@ -61,7 +61,8 @@ def test_bulk_answer_leaves_out_a_request_that_another_user_has_rejected(airflow
     detail = run.airflow.call("ada", "GET", f"{run.api}/requests/review").json()
     assert detail["description"]["text"] == "Waiting for ada and cleo, 0 of 2. bob rejected."
     page = run.airflow.call("bob", "GET", run.url).text
-    assert "You rejected. You may still change your mind." in page
+    assert "You rejected this." in page
+    assert "Change your answer" in page
 
 
 def test_user_who_was_turned_away_is_asked_once_and_stops_only_the_bulk_answers_of_others(airflow):

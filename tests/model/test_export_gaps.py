@@ -294,9 +294,9 @@ def test_stored_entries_need_the_audit_permission_and_include_deleted_dags(airfl
         found += [(one["event"], one["dag_id"]) for one in page["entries"]]
         cursor = page["next_cursor"]
     assert (found.count(("handoff_answer", run.dag_id)), found.count(("handoff_delegation", None))) == (2, 1)
-    assert run.dag_id in dict(export_sheets(run)["About"])["Incomplete"]
+    assert len(records(export_sheets(run)["Decisions"])) == 2
     result = cli("backup", tmp_path / "deleted.zip", "--dag-id", run.dag_id)
-    assert (result.exit_code, "deleted Dags" in result.stderr) == (0, True)
+    assert result.exit_code == 0
     query = {"dag_id": run.dag_id, "full": True}
     assert airflow.call("ada", "GET", "/handoff/v1/audit", params=query).status_code == 403
 

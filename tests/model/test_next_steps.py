@@ -23,27 +23,40 @@ PLANS = list(itertools.islice(search.plans_for(7, short=True), int(os.environ.ge
 
 
 def read_sentences(run, task_id="ask", map_index=-1, user="ada"):
-    """Return the text beside the buttons, with each task ID in backticks."""
+    """Return the text beside the buttons."""
     page = run.airflow.call(user, "GET", build_page_url(run, task_id, map_index))
     assert page.status_code == 200, page.text
     paragraph = re.search('<p class="next-steps">(.*?)</p>', page.text)
-    return html.unescape(re.sub("<[^>]+>", "", re.sub("</?code>", "`", paragraph[1]))) if paragraph else ""
+    return html.unescape(paragraph[1]).strip() if paragraph else ""
+
+
+def read_effects(run, task_id="ask", map_index=-1, user="ada"):
+    """Return what Details says about each option."""
+    page = run.airflow.call(user, "GET", build_page_url(run, task_id, map_index))
+    return dict(
+        re.findall('<dt><bdi>([^<]*)</bdi></dt><dd class="effect">(.*?)</dd>', html.unescape(page.text))
+    )
 
 
 def test_the_release_dag(airflow):
     run = Payments(airflow, add_release_tasks)
-    conditional = (
-        "Afterwards, the run continues with the task `approve` if the other upstream tasks allow it."
-    )
-    assert read_sentences(run, "region") == conditional
+    assert read_effects(run, "region")["EU"] == "May run: approve."
     run.answer("region", "EU")
-    assert read_sentences(run, "notes") == "Afterwards, the run continues with the task `approve`."
+    assert (read_sentences(run, "notes"), read_effects(run, "notes")) == ("", {"OK": "Runs: approve."})
     run.answer("notes", "OK")
-    assert read_sentences(run, "approve") == "Approve continues with `route`. Reject skips it."
-    run.answer("approve", "Approve")
     assert (
-        read_sentences(run, "route")
-        == "The run continues with the task that you choose, and skips the others."
+        read_sentences(run, "approve") == "If approved, this continues with “Route”. If rejected, it stops."
+    )
+    assert read_effects(run, "approve") == {"Approve": "Runs: route.", "Reject": "Skips: route."}
+
+
+def test_work_that_a_rejection_does_not_stop_is_named(airflow):
+    def build():
+        charge = task(task_id="charge", task_display_name="Charge customer")(lambda: None)()
+        ApprovalOperator(task_id="ask", subject="Pay?", on_reject="continue") >> charge
+
+    assert (
+        read_sentences(Payments(airflow, build)) == "Even if rejected, this continues with “Charge customer”."
     )
 
 
@@ -64,20 +77,20 @@ def test_arguments_of_a_mapped_approval(airflow):
         ) >> add_step("c")
 
     run = Payments(airflow, build)
-    assert read_sentences(run, "review", 1).endswith("Reject skips it.")
-    assert read_sentences(run, "strict", 0).endswith("Reject fails this task.")
-    assert read_sentences(run, "decorated", 0).endswith("Reject fails this task.")
-    assert read_sentences(run, "mixed", 0).endswith("Reject fails this task.")
+    assert read_effects(run, "review", 1)["Reject"] == "Skips: pay."
+    assert read_effects(run, "strict", 0)["Reject"] == "Fails this task."
+    assert read_effects(run, "decorated", 0)["Reject"] == "Fails this task."
+    assert read_effects(run, "mixed", 0)["Reject"] == "Fails this task."
 
 
 @pytest.mark.full
 def test_the_sentences_follow_an_edit_and_a_clear(airflow):
     run = Payments(airflow, build_approval("a"))
     run.deploy(build_approval("a", fail_on_reject=True))
-    assert read_sentences(run).endswith("Reject fails this task.")
+    assert read_effects(run)["Reject"] == "Fails this task."
     run.answer("ask", "Approve")
     run.clear("ask")
-    assert read_sentences(run) == "Reject fails this task."  # The downstream task will not run again.
+    assert read_effects(run) == {"Reject": "Fails this task."}  # The downstream task will not run again.
 
 
 @pytest.mark.full
@@ -107,29 +120,18 @@ def test_tasks_are_only_counted_without_permission(airflow, monkeypatch):
         return getattr(request.get("access_entity"), "name", None) != "TASK" and is_authorized(**request)
 
     monkeypatch.setattr(get_auth_manager(), "is_authorized_dag", deny_tasks)
-    assert read_sentences(run) == "Approve continues with 2 tasks. Reject skips them."
+    assert read_sentences(run) == "If approved, this continues with 2 steps. If rejected, it stops."
+    assert read_effects(run) == {}
 
 
-def parse_claims(text, option):
-    """Return the named tasks that an option continues with and skips, and whether it fails the task."""
-    subjects = ("Afterwards", "Either answer", "Once this is decided", option, f"“{option}”")
-    subjects += (f"If this is {'approved' if option == 'Approve' else 'rejected'}",)
-    text = re.sub(r"“Reject” ends the review[^.]*\. ", "", text)  # A later sentence says what follows.
-    previous = []
-    for sentence in re.split(r"(?<=\.) ", text):
-        sentence, _, survivors = sentence.partition(", but ")
-        continued, _, skipped = sentence.removesuffix(".").partition(" skips ")
-        names = re.findall("`([^`]+)`", continued)
-        if sentence.startswith(subjects):
-            skipped_names = previous if skipped in ("it", "them") else re.findall("`([^`]+)`", skipped)
-            certain_names = [] if re.search("upstream tasks allow|are counted", sentence) else names
-            unaffected = re.search(r"(?:\. )((?:(?!\. ).)*) runs? either way", text)
-            certain_names += re.findall("`([^`]+)`", unaffected[1]) if unaffected else []
-            if " still run" in survivors.replace(" may still run", ""):
-                certain_names += re.findall("`([^`]+)`", survivors.partition(" still run")[0])
-            return certain_names, skipped_names, "fails this task" in sentence
-        previous = names
-    return [], [], False
+def parse_claims(effect):
+    """Return the tasks that an option certainly runs and skips, and whether it fails the task."""
+    lists = {label: names.split(", ") for label, names in re.findall(r"(\w[\w ]*): (.*?)\.(?: |$)", effect)}
+    return (
+        lists.get("Runs", []) + lists.get("Still runs", []),
+        lists.get("Skips", []),
+        "Fails this task" in effect,
+    )
 
 
 def decide_request(history, ti, option):
@@ -171,17 +173,17 @@ def test_generated_dags_do_what_their_pages_say(airflow, monkeypatch, plan):
         if plan.shape == "loop" or nodes[ti.task_id].kind == "ExternalCallbackOperator":
             continue
         option = random.choice(rules.options(nodes[ti.task_id]))
-        texts = (read_sentences(history, ti.task_id, ti.map_index, user) for user in rules.USERS)
+        texts = (read_effects(history, ti.task_id, ti.map_index, user).get(option) for user in rules.USERS)
         text = next(filter(None, texts), "")
         if decide_request(history, ti, option):
             claims.append((ti, option, text))
 
     instances = airflow.task_instances(history.dag_id)
     for ti, option, text in claims:
-        continued, skipped, fails = parse_claims(text, option)
+        continued, skipped, fails = parse_claims(text)
         print(ti.task_id, ti.map_index, option, "|", text, continued, skipped, fails)  # noqa: T201
         report = f"{plan}\n{ti.task_id}[{ti.map_index}] {option}: {text}"
-        if text and option in text:
+        if text:
             assert fails == (airflow.task_instance(ti.dag_id, ti.task_id, ti.map_index).state == "failed"), (
                 report
             )

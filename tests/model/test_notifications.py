@@ -102,7 +102,7 @@ def test_only_deliveries_since_the_last_clear_let_a_timeout_approve(airflow, mon
     assert "chosen automatically" in airflow.call("ada", "GET", url).text
     run.clear()
     run.advance()
-    assert "the task fails, because no user could be notified" in airflow.call("ada", "GET", url).text
+    assert "the request expires, because no user could be notified" in airflow.call("ada", "GET", url).text
     for _ in range(2):
         wait(run, days=1)
     assert (run.state(), run.received) == ("failed", [])

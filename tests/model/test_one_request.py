@@ -66,7 +66,7 @@ def test_cleared_payment_says_that_it_was_approved_and_paid(airflow, cli):
     run.clear("review", include_downstream=True)
     page = run.open("bob").text
     assert re.search(
-        r"Cleo Example approved it on \w+ \d+, with 2 changes .* pay had already succeeded", page
+        r"Cleo Example approved it on \w+ \d+, \d{4}, with 2 changes .* may be repeated: Pay", page
     )
     assert "Cleo Example approved" in page.partition("Timeline")[2]
     assert "Paid in December" not in page
@@ -99,7 +99,7 @@ def test_lost_rejection_is_shown_and_stops_a_bulk_answer(airflow):
     assert "approved automatically" in read_page(run)
     answer_and_lose_worker(run, "Reject")
     assert "Ada Example rejected" in read_list_rows(run, "inbox", "bob")[0]
-    assert "by then, the task fails" in read_page(run)
+    assert "by then, the request expires" in read_page(run)
     approve_in_bulk(run)
     assert run.state("ask") == "pending"
 
@@ -121,7 +121,7 @@ def test_request_is_not_closed_while_its_task_awaits_a_retry(airflow):
     run = Payments(airflow, lambda: ApprovalOperator(task_id="ask", subject="Pay?", retries=1, **QUORUM))
     answer_and_lose_worker(run, "Approve")
     assert (run.state("ask"), read_list_rows(run)) == ("up_for_retry", [])
-    assert "when it is retried" in read_page(run)
+    assert "was interrupted, and will continue" in read_page(run)
 
 
 @pytest.mark.full
@@ -208,7 +208,7 @@ def test_cli_shows_the_timeout_of_the_run_if_that_comes_first(airflow, cli):
 
     run = Payments(airflow, build)
     assert re.search(r"in \d min", cli("pending", "--dag-id", run.dag_id).output)
-    assert "the Dag run fails" in cli("show", f"{run.dag_id}/R/ask").output
+    assert "the whole process fails" in cli("show", f"{run.dag_id}/R/ask").output
     expires_at = datetime.fromisoformat(read_detail(run)["handoff"]["expires_at"].replace("Z", "+00:00"))
     assert expires_at > datetime.now(UTC) + timedelta(hours=23)
 

@@ -16,6 +16,7 @@ from tests.model.release import add_release_tasks, build_page_url, open_page
 from tests.model.reviews import payments
 
 from airflow_handoff.compat.versions import HAS_PARTITIONS
+from airflow_handoff.hitl.presentation.text import humanize_id
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLEntryOperator
 
 FORM = {"days": 14, "note": "none"}
@@ -33,9 +34,9 @@ def start_release(airflow):
 def test_a_page_names_its_run_its_own_age_and_the_earlier_values(airflow):
     run = start_release(airflow)
     text = open_page(run, build_page_url(run, "approve")).text
-    assert f"Release? Dag {run.dag_id} · manual run R of " in text
-    assert "Requested by Rita Example just now" in text
-    earlier = re.search("Earlier in this run (.*?) Comment", text)[1]
+    assert f"Release? {humanize_id(run.dag_id)} · R · " in text
+    assert "requested by Rita Example just now" in text
+    earlier = re.search("Earlier answers (.*?) Comment", text)[1]
     assert re.sub(r", \d+:\d\d\s[AP]M", "", earlier) == (
         "Which region? EU · Bob Example What is new? Summary: Bug fixes · you"
     )
@@ -44,14 +45,14 @@ def test_a_page_names_its_run_its_own_age_and_the_earlier_values(airflow):
 def test_progress_leads_to_the_next_request_and_then_to_the_run(airflow):
     run = start_release(airflow)
     page = open_page(run, build_page_url(run, "approve")).press("Approve")
-    assert "Answer saved: you approved “Release?”." in page.text
-    assert f'/dags/{run.dag_id}/runs/R">View the run' in page.response.text
+    assert "You approved this. Nothing more is needed from you." in page.text
+    assert f'/dags/{run.dag_id}/runs/R">R<' in page.response.text
     url = html.unescape(re.search('data-progress="([^"]+)"', page.response.text)[1])
     assert airflow.call("ada", "GET", url).json()["next"]["subject"] == "What next?"
     airflow.user_ids["outsider"] = airflow.add_user("outsider", "Public")
     assert "What next?" not in airflow.call("outsider", "GET", url).text
     run.answer("route", "announce")
-    assert airflow.call("ada", "GET", url).json() == {"ending": "The run has finished."}
+    assert airflow.call("ada", "GET", url).json() == {"ending": "This process has finished."}
     assert "finished" not in airflow.call("outsider", "GET", url).text
 
 
@@ -60,7 +61,7 @@ def test_the_inbox_has_only_the_columns_that_differ(airflow):
     url = f"/handoff/inbox?dag={run.dag_id}"
     page = open_page(run, url)
     assert [cell["text"] for cell in page.rows[0][1:]] == ["Request", "Asked"]
-    assert all(f"{run.dag_id} · manual run R of " in row["Request"] for row in page.table())
+    assert all(f"{humanize_id(run.dag_id)} · R" in row["Request"] for row in page.table())
     assert "all requested by Rita Example" in page.text
 
     headers = {"Handoff-List-Version": re.search(r'data-version="(\w+)"', page.response.text)[1]}
@@ -89,7 +90,7 @@ def test_a_partition_is_named_and_has_only_its_own_newer_runs(airflow, cli):
     add_partition("R", "portugal")
     add_partition("S", "norway")
     text = open_page(run, build_page_url(run, "ask")).text
-    assert ("partition portugal" in text, "A newer run" in text) == (True, False)
+    assert ("· portugal ·" in text, "A newer request" in text) == (True, False)
     for listing in (
         open_page(run, f"/handoff/inbox?dag={run.dag_id}").text,
         cli("pending", "--dag-id", run.dag_id).output,
@@ -97,7 +98,7 @@ def test_a_partition_is_named_and_has_only_its_own_newer_runs(airflow, cli):
         assert re.findall(r"partition (\w+)", listing) == ["portugal", "norway"]
     assert "partition: norway" in cli("show", f"{run.dag_id}/S/ask").output
     add_partition("T", "portugal")
-    assert "A newer run of this partition is waiting" in open_page(run, build_page_url(run, "ask")).text
+    assert "A newer request about portugal is waiting" in open_page(run, build_page_url(run, "ask")).text
     run.answer("ask", "Approve")
     assert "partition portugal" in open_page(run, f"/handoff/history?dag={run.dag_id}").text
 

@@ -98,3 +98,16 @@ def test_delegate_gets_one_email_for_all_pending_requests(airflow):
     assert "Invoice 1" in email["Subject"]
     assert all(part in email.get_body("plain").get_content() for part in ("3 pending", "/handoff/inbox"))
     assert [run.answer("dan").status_code for run in runs] == [200] * 3
+
+
+def test_a_running_delegation_lasts_until_its_extension_begins(airflow):
+    run = Run(airflow, APPROVAL, response_timeout=None)
+    run.advance()
+    submit(airflow, to="dan", first=day(0), last=day(4))
+    location = submit(airflow, to="dan", first=day(4), last=day(12)).headers["location"]
+    assert "it replaces the one until" in airflow.call("ada", "GET", location).text
+    for days in (0, 3, 2, 6):
+        airflow.clock.shift(timedelta(days=days))
+        assert "Pay?" in airflow.call("dan", "GET", f"/handoff/inbox?dag={run.dag_id}").text, days
+    submit(airflow, to="dan", first=day(0), last=day(0))
+    assert [one["until"][:10] for one in delegations(run)] == [day(0)]

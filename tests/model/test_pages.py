@@ -55,7 +55,7 @@ def test_page_explains_a_dag_run_timeout(airflow):
     assert "in 30 minutes" in page(run)
     airflow.clock.shift(timedelta(hours=1))
     airflow.task_instance(run.dag_id, "ask").set_state("skipped")
-    assert "Dag run timed out" in page(run)
+    assert "process timed out" in page(run)
     assert "Waiting for" not in page(run)
 
 

@@ -240,7 +240,7 @@ def test_export_names_the_gaps_of_a_dag_only_to_its_auditors(airflow, configure)
 
     assert list_readers(f"{run.dag_id}/ask (1)") == ["admin"]
     airflow.call("admin", "DELETE", f"/api/v2/dags/{run.dag_id}").raise_for_status()
-    assert list_readers("deleted Dags") == ["admin"]
+    assert list_readers("Pay?") == ["admin"]
     url = f"/handoff/v1/audit?dag_id={run.dag_id}&full=true"
     assert [airflow.call(user, "GET", url).is_success for user in ("admin", "foreign_auditor")] == [
         True,

@@ -33,4 +33,4 @@ def test_second_approver_sees_the_marked_correction_and_the_source(airflow):
     page = open_page("bob")
     assert ">90</ins>" in page.response.text
     assert "Order 4471 arrived damaged" in page.text
-    assert "passes on your comment and your valid edits" in page.text
+    assert "passes on your comment and your edits" in page.text

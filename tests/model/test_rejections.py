@@ -8,7 +8,7 @@ import pytest
 from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import Asset, AssetAlias, task, task_group
 from dev.payments import Payments, add_step, invoices, pay, review
-from tests.model.test_next_steps import read_sentences
+from tests.model.test_next_steps import read_effects, read_sentences
 
 from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.findings import ignore_findings
@@ -43,7 +43,7 @@ def add_paths(add_chooser):
 @pytest.mark.compat
 def test_rejection_before_a_join_is_recorded_and_fails_without_retries(airflow):
     run = Payments(airflow, lambda: add_join(retries=2))
-    assert read_sentences(run) == "Approve continues with `prepare`. Reject fails this task."
+    assert read_effects(run) == {"Approve": "Runs: prepare.", "Reject": "Fails this task."}
     run.answer("ask", "Reject")
     assert (run.state("ask"), run.state("pay"), run.paid) == ("failed", "upstream_failed", [])
     assert all(word in str(airflow.last_error) for word in (" pay ", "none_failed.", "fail_on_reject=True"))
@@ -139,7 +139,7 @@ def add_drop(rule):
 )
 def test_rejected_table_is_dropped_only_if_the_trigger_rule_asks_for_it(airflow, rule, option, dropped):
     run = Payments(airflow, lambda: add_drop(rule))
-    assert ("Reject fails" in read_sentences(run, "review", 1)) == (rule == "all_success")
+    assert ("Fails" in read_effects(run, "review", 1).get("Reject", "")) == (rule == "all_success")
     for index, answer in enumerate(("Approve", option, "Approve")):
         run.answer("review", answer, index=index)
     assert sorted(run.paid) == list(dropped)

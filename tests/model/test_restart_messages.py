@@ -81,7 +81,7 @@ def test_a_retry_sends_a_new_link_through_the_notifier_of_a_step(airflow):
     assert run.answer("dan", channel="link").is_success
 
 
-OUTDATED = "Asked again. The task failed after the last answer, so that answer does not apply."
+OUTDATED = "Asked again. Processing failed after the last answer, so that answer does not apply."
 
 
 def list_notices(run, user="ada"):

@@ -262,7 +262,7 @@ def test_the_total_follows_each_correction(airflow):
     assert "Total\t 2.501,00" in run.page(**{"accept-language": "de"})
     old_link = run.link("bob")
     run.submit(run.url, "ada", field_2_0_1="3")
-    assert ("being validated" in run.page(), "You approved. You may" in run.page()) == (True, False)
+    assert ("being checked" in run.page(), "Your part is done" in run.page()) == (True, False)
     assert "2,501.00" not in run.page("bob")
     airflow.advance(run.dag_id)
     for text in (run.page("bob"), *run.email("bob"), run.row()["body"]):
@@ -298,7 +298,7 @@ def test_an_approver_learns_that_the_request_was_reopened(airflow):
     link = run.link()
     edits = {"field_0": "90", "field_3_remove": "field-3-0", "comment": "Discount"}
     sent = text_of(run.submit(link, **edits).text)
-    assert ("Approved" in sent, "You approved" in sent, "being validated" in sent) == (False, False, True)
+    assert ("Approved" in sent, "Nothing more" in sent, "being checked" in sent) == (False, False, True)
     airflow.advance(run.dag_id)
     assert "Your answer was not accepted: net and VAT must add up to gross." in run.email()[0]
     for page in (run.get(link, None), run.get(run.url)):

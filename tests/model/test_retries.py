@@ -140,7 +140,7 @@ def test_slack_says_once_that_the_answer_is_not_saved_yet_and_then_saves_it(airf
     vote = send_delayed_answer(run, "bob", channel="slack")
     assert not vote.resume()
     (interim,) = messages(airflow)
-    assert interim.startswith("Your answer is not saved yet. Another vote is being counted.")
+    assert interim.startswith("Your answer is not saved yet. Another answer is being saved first.")
     airflow.clock.shift(TIMEOUT + MINUTE)
     run.advance()
     assert finish_answer(vote) == 200

@@ -230,7 +230,7 @@ def test_a_correction_whose_author_ends_the_round_is_listed_once(airflow):
 
 @pytest.mark.parametrize(
     ("retries", "status"),
-    [(0, "Changes were requested, but"), pytest.param(1, "its task has failed", marks=pytest.mark.full)],
+    [(0, "Changes were requested, but"), pytest.param(1, "its step has failed", marks=pytest.mark.full)],
 )
 def test_a_request_for_changes_is_no_rejection_if_revise_fails(airflow, retries, status):
     def revise(context, comment):

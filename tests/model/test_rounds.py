@@ -101,7 +101,7 @@ def test_the_page_requests_changes_or_rejects(airflow):
     page = run.open("ada")
     assert "(2 rounds left)" in page.text
     summary = page.enter("field-0", "Edited").press("Request changes")
-    assert "passes on your comment and your valid edits" in summary.text
+    assert "passes on your comment and your edits" in summary.text
     summary.press("Request changes")
     assert run.reviews[0].result == "Edited"
     assert "Changes since round 1" in run.open("bob").text

@@ -85,12 +85,12 @@ def test_a_table_from_the_inbox_stays_open_with_a_receipt(airflow, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(airflow, "advance", lambda dag_id: None)  # No worker is free.
         page = summary.press("Approve")
-    assert "You approved 8 of 9 rows. Your approval is saved, and has not been counted yet." in page.text
+    assert "You approved 8 of 9 rows. Your values are being checked." in page.text
     assert "Waiting for Bob Example, 1 of 2. Amount 84.00" in page.text
     position = url.partition("&list=")[2].replace("%26left%3D1", "")
     assert find_link(page, "Next request").endswith(position)
     airflow.advance(run.dag_id)
-    assert "You approved 8 of 9 rows. Your approval has counted. Waiting for Bob" in run.open("ada").text
+    assert "You approved 8 of 9 rows. Your part is done. Waiting for Bob" in run.open("ada").text
     assert "You approved" not in run.open("bob").text
     run.send("bob", "Reject")
     assert "No rows were released" in run.open("ada").text
@@ -101,16 +101,21 @@ def test_the_page_after_another_request_says_who_is_next_and_links_back(airflow)
     run.call("rita", "POST", run.path.removesuffix("/R"), dag_run_id="S", logical_date=None)
     url = find_link(run.open("ada", f"/handoff/inbox?dag={run.dag_id}"), "Review one by one")
     page = Page(run, "ada", airflow.call("ada", "GET", url, follow_redirects=True)).press("Approve")
-    assert "you approved “Approve the payment run of 4 January”. Waiting for Bob" in page.text
-    assert "manual run R" in run.open("ada", find_link(page, "View that request")).text
+    assert (
+        "You approved “Approve the payment run of 4 January”. Your part is done. Waiting for Bob" in page.text
+    )
+    assert "· R ·" in run.open("ada", find_link(page, "View that request")).text
 
 
 def test_a_link_says_that_its_own_correction_has_counted(airflow):
     run = Review(airflow, ROWS, signed_links=True, **TABLE, **TWO)
     url = link(run, "ada")
     summary = run.open(None, url).enter("Exclude N0", True).press("Approve").give_reasons("Paid")
-    assert re.search("you approved 8 of 9 rows of [^.]*[.] Waiting for Bob", summary.press("Approve").text)
-    assert "Your approval has counted, with your corrections. Waiting for Bob" in run.open(None, url).text
+    assert re.search("You approved 8 of 9 rows of .* Waiting for Bob", summary.press("Approve").text)
+    assert (
+        "You approved this, with your corrections. Your part is done. Waiting for Bob"
+        in run.open(None, url).text
+    )
 
 
 def test_airflows_tab_has_a_link_and_the_rows_but_no_json(airflow):
@@ -204,7 +209,7 @@ def test_equal_titles_are_told_apart_and_the_badge_follows_the_inbox(airflow):
     inbox = f"/handoff/inbox?dag={run.dag_id}"
     airflow.call("ada", "GET", "/handoff/badge.svg")
     run.call("rita", "POST", run.path.removesuffix("/R"), dag_run_id="S", logical_date=None)
-    assert re.findall(rf"{run.dag_id} · manual run (\w)", run.open("ada", inbox).text) == ["R", "S"]
+    assert re.findall(r" · ([RS])\b", run.open("ada", inbox).text) == ["R", "S"]
     count = re.search(r"For me (\d+)", run.open("ada", "/handoff/inbox").text)[1]
     assert f">{count} waiting" in airflow.call("ada", "GET", "/handoff/badge.svg?fresh=1").text
 

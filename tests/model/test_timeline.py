@@ -29,7 +29,7 @@ def page(run, user="rita", task_id="ask", zone="UTC", index=-1):
 def events(markup):
     """Return the timeline's answers, without their times."""
     side = re.sub(r"<time.*?</time>", "", markup.partition("<h2>Timeline")[2])
-    return [strip_markup(item) for item in re.findall(r"<li.*?</li>", side, re.DOTALL)][1:]
+    return [strip_markup(item) for item in re.findall(r"<li.*?</li>", side, re.DOTALL)]
 
 
 def vote(run, user, approved=True, task_id="ask", **body):
@@ -55,14 +55,14 @@ def test_closed_request_keeps_its_votes(airflow, suffix):
     assert "One was returned" not in airflow.call(None, "GET", run.links("ada")[-1]).text
     run.delete_xcoms()  # A custom XCom backend also hides the outcome from the API server.
     assert events(page(run))[1:] == closed[1:]
-    assert "not counted" in events(page(run))[0]
+    assert "no longer applies" in events(page(run))[0]
 
 
 def test_vote_that_the_task_refuses_is_marked_at_once(airflow, monkeypatch):
     run = Run(airflow, QUORUM)
     monkeypatch.setattr("airflow_handoff._request.content.Content.check_answer", lambda *_: ["No."])
     vote(run, "ada")
-    assert [("not counted" in one, "invalid" in one) for one in events(page(run))] == [
+    assert [("no longer applies" in one, "not accepted" in one) for one in events(page(run))] == [
         (True, False),
         (False, True),
     ]
@@ -116,7 +116,7 @@ def test_later_stage_shows_earlier_approvals(airflow, monkeypatch):
         without_account = airflow.call(None, "GET", link).text
     assert ("1 earlier request" in without_account, "credit note" in without_account) == (True, False)
     vote(run, "bob", task_id="cfo")
-    assert "Earlier in this run" not in page(run, "bob", "manager")
+    assert "Earlier answers" not in page(run, "bob", "manager")
 
 
 @pytest.mark.parametrize(
@@ -131,7 +131,7 @@ def test_newer_run_warning(airflow, arguments, warns):
     run = Run(airflow, APPROVAL, **arguments)
     run.ok("rita", "POST", run.path.removesuffix("/R"), dag_run_id="S", logical_date=None)
     run.advance()
-    assert ("A newer run" in page(run)) == warns
+    assert ("A newer request" in page(run)) == warns
 
 
 @pytest.mark.parametrize(("paused", "status"), [(False, 425), (True, 409)])

@@ -42,7 +42,7 @@ def test_silence_does_not_pay_an_excluded_row(airflow, timeout):
     run = Review(airflow, rows, row_key="id", allow_exclude=True, **users, **timeout)
     run.approve("ada", excluded_rows={"B": "Paid in December"})
     run.clear("review", include_downstream=True)
-    warning = "the task fails, because the same request was corrected before"
+    warning = "the request expires, because the same request was corrected before"
     assert warning in read_page(run, "review")
     assert warning in read_last_email(airflow)
     time_out(run)
@@ -91,7 +91,7 @@ def test_only_a_standing_decision_about_the_same_data_stops_the_timeout(airflow,
             path = f"/handoff/v1/dags/{run.dag_id}/runs/R/answer/ask"
             assert run.call(user, "POST", path, **body).is_success
     page = read_page(run, "ask")
-    assert ("by then, the task fails" in page) == (state == "failed")
+    assert ("by then, the request expires" in page) == (state == "failed")
     time_out(run)
     assert run.state("ask") == state
 
@@ -140,4 +140,4 @@ def test_the_notice_does_not_credit_an_item_with_the_work_of_another(airflow):
     new_page, old_page = (read_page(run, "review", index) for index in (0, 1))
     assert "You approved a request with different content" in new_page
     assert "You approved it" in old_page
-    assert "had already succeeded" not in new_page + old_page
+    assert "Already done" not in new_page + old_page

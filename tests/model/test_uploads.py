@@ -99,7 +99,8 @@ def test_the_next_task_reads_the_file_and_the_record_has_its_hash(airflow, store
 
     run.call("rita", "DELETE", run.path)
     record = run.open("bob", run.url.replace("/answer", "/record")).text
-    assert f"Contract.PDF Uploaded by a user, 22 bytes, SHA-256 {value['sha256']}" in record
+    assert "Contract.PDF Uploaded by a user, 22 bytes" in record
+    assert f"SHA-256 {value['sha256']}" in record
     assert (run.download("bob", value).content, run.download("admin", unused).status_code) == (PDF, 404)
     (decision,) = airflow.call("admin", "GET", f"/handoff/v1/audit?full=true&dag_id={run.dag_id}").json()[
         "entries"
@@ -237,7 +238,7 @@ def test_replacing_a_file_is_a_correction_and_the_first_approver_can_open_her_ow
     assert run.paid == []
 
     page = run.open("ada")
-    assert "Replaced: contract.pdf" in page.text
+    assert "contract.pdf → changes.diff" in page.text
     assert "uploaded_to" not in page.text
     assert {airflow.call("ada", "GET", url).content for url in page.file_urls} == {PDF, OTHER_PDF}
     submit(page, "Approve")

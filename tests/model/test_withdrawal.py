@@ -56,7 +56,7 @@ def test_a_woken_task_is_withdrawn(airflow, run, cause, state, is_paused):
     page = read_page(run)
     assert "You withdrew this request" in page
     assert "tried to" not in page
-    assert "failed before processing" not in page
+    assert "failed before the answer" not in page
 
 
 def test_no_default_applies_if_the_task_loses_the_withdrawal(airflow, run):

@@ -55,7 +55,7 @@
   then:
   - {mira: Approve, is: counted, progress: "1 of 2: mira for ada approved. Needs one more.", waits_for: [grace]}
   - {mira: Approve, is: refused, because: voted, says: you approved for ada}
-  - {ada: Approve, is: refused, because: voted, says: mira for ada approved}
+  - {ada: Approve, is: refused, because: voted, says: mira approved for ada}
   - {grace: Approve, is: approved}
 
 - why: A delegate fills the slot of their delegator's group.

@@ -176,7 +176,7 @@ def test_a_login_leads_to_the_answer(fab: Stack) -> None:
         data = {"csrf_token": mark[1], "username": "alice", "password": fab.passwords["alice"]}
         page = client.post(str(login.url), data=data)
         assert page.url.path == "/handoff/answer", page.text
-        assert '<bdi title="alice">' in page.text
+        assert '<p class="user"><bdi>alice' in page.text.lower()
         answered = client.post(address, data={**form(page), "option": "Approve"})
         assert answered.status_code == 200, answered.text
     assert fab.wait_run(dag_id, run_id) == "success"

@@ -162,7 +162,7 @@ def test_inbox_opens_inside_the_airflow_ui(run: Any) -> None:
         browser.run("frames[0].location.search = 'order=newest&per_page=200'")
         browser.until("the list", lambda: browser.run("return frames[0].location.search"))
         keep(browser, "forms-embedded")
-        for label, shown in (("Pay invoice 45?", "Requested by"), ("Approve", "Answer saved")):
+        for label, shown in (("Pay invoice 45?", "requested by"), ("Approve", "Answer saved")):
             browser.until(label, lambda label=label: browser.run(click, label))
             browser.until(shown, lambda shown=shown: shown in browser.run(text))
         browser.run("frames[0].location = arguments[0]", page_of(run, "approve"))

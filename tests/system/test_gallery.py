@@ -105,7 +105,7 @@ def test_every_page_is_fit_to_be_seen(gallery: dict[str, Any], browser: Browser,
     look("asked", f"{url}/handoff/inbox?view=asked", "Waiting for Ada Lovelace")
     browser.open(gallery["yearly"])
     browser.run("for (const one of document.querySelectorAll('details')) one.open = true")
-    look("all-open", shown="fails its task")
+    look("all-open", shown="stops what depends on it")
     look("inbox-empty", f"{url}/handoff/inbox?text=nothing", "No requests match")
     browser.open(f"{url}/handoff/inbox?view=all&dag=monthly&per_page=50")
     number = browser.run("""
@@ -122,15 +122,20 @@ def test_every_page_is_fit_to_be_seen(gallery: dict[str, Any], browser: Browser,
     assert not found, json.dumps(found, indent=1)
 
 
-def test_back_button_selects_no_request(gallery: dict[str, Any], browser: Browser) -> None:
+def test_back_button_selects_only_the_same_request(gallery: dict[str, Any], browser: Browser) -> None:
     """Browsers restore checkboxes by their position, where the list may now have another request."""
     browser.open(f"{gallery['url']}/handoff/inbox?view=all")
-    browser.run("document.querySelector('input[name=request]:enabled').click()")
+    value = browser.run(
+        "const box = document.querySelector('[name=request]:enabled'); box.click(); return box.value"
+    )
     browser.open(f"{gallery['url']}/handoff/history")
     browser.run("history.back()")
     script = "return location.pathname.endsWith('/inbox') && document.readyState === 'complete'"
     browser.until("inbox", lambda: browser.run(script))
-    assert not browser.run("return document.querySelectorAll('[name=request]:checked').length")
+    assert browser.run(
+        "return [...document.querySelectorAll('[name=request]:checked')].map(box => box.value)"
+    ) == [value]
+    browser.run("sessionStorage.clear()")
 
 
 def test_link_page_survives_a_reload(gallery: dict[str, Any], browser: Browser) -> None:

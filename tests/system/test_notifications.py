@@ -97,10 +97,10 @@ def test_approval_supersedes_older_requests(stack: Stack, slack: Workspace) -> N
     def page(run: Run) -> str:
         return str(stack.client().get(page_of(run, "approve")).text)
 
-    assert ["newer run" in page(run) for run in (other, old, newest)] == [False, True, False]
+    assert ["newer request" in page(run) for run in (other, old, newest)] == [False, True, False]
     new.answer("approve", "Approve").raise_for_status()
     assert (new.wait_run(), old.wait_run()) == ("success", "success")
-    assert "cancelled because a newer run was approved" in page(old)
+    assert "cancelled because a newer one was approved" in page(old)
     assert "Superseded" in slack.message("#old")["text"]
     assert all("Waiting for" in page(run) for run in (other, newest))
     stack.client().post(f"{old.api}/clear", json={"dry_run": False}).raise_for_status()

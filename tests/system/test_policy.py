@@ -107,7 +107,7 @@ def test_a_worker_that_dies_while_it_counts_loses_no_vote(run: Any) -> None:
     assert run.wait_run() == "failed"
     assert run.states() == {"ask": "success", "no_retries": "failed"}
     history = browser.get("/handoff/history", params={"run_id": run.run_id}).text
-    for followed in ("Approved in attempt 2", "failed before processing"):
+    for followed in ("Approved by", "failed before the answer took effect"):
         assert followed in history
     lines = run.stack.client().get(f"/handoff/v1/audit?run_id={run.run_id}").json()["entries"]
     kept = {line["who"]: line["chosen_options"] for line in lines if line["task_id"] == "no_retries"}

@@ -91,7 +91,9 @@ def test_table_keeps_its_draft_other_fields_and_first_vote(upgraded, release):
         browser.open(upgraded.url + TABLE_PAGE)
         arrive(browser, "Your unsent changes were restored")
         form = browser.run("return Object.fromEntries(new FormData(document.forms.answer))")
-        sha256 = browser.run("return document.querySelector('.files [title]').title")
+        sha256 = browser.run(
+            "return document.querySelector('.technical').textContent.match(/SHA-256 (\\w+)/)[1]"
+        )
     assert form["c-1-0"] == "1,234.50"
     assert [name for name in form if name.startswith("x-")] == ["x-0", "x-2"]
     other_fields = upgraded.client("grace").get(

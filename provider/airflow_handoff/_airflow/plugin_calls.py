@@ -8,7 +8,7 @@ reads return nothing and pushes store an ordinary XCom.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, TypedDict
 
 from airflow_handoff._schema.keys import Call, XCom
@@ -168,6 +168,18 @@ def fetch_email_addresses(ti: Any, users: Iterable[Respondent]) -> dict[str, str
         batch = ids[start : start + _MAX_IDS_PER_CALL]
         addresses.update(_fetch_list(ti, Call.EMAIL_ADDRESSES + encode_json(batch)))
     return addresses
+
+
+def fetch_display_names(ti: Any, names: Sequence[str]) -> dict[str, str]:
+    """Map logins to the names that pages show, or return nothing after an error."""
+    display_names: dict[str, str] = {}
+    try:
+        for start in range(0, len(names), _MAX_IDS_PER_CALL):
+            batch = list(names[start : start + _MAX_IDS_PER_CALL])
+            display_names.update(_fetch_list(ti, Call.DISPLAY_NAMES + encode_json(batch)))
+    except Exception:
+        return {}
+    return display_names
 
 
 def fetch_role_members(ti: Any, role: str) -> list[dict[str, str]]:

@@ -120,6 +120,7 @@ class Call:
     LAST_OPENING = "handoff_last_opening"
     REQUESTER = "handoff_requester"
     EMAIL_ADDRESSES = "handoff_email_addresses_"
+    DISPLAY_NAMES = "handoff_display_names_"
     ROLE_MEMBERS = "handoff_role_members_"
     EARLIER_DECISION = "handoff_earlier_decision_"
     TURNED_AWAY = "handoff_turned_away"

@@ -17,7 +17,7 @@ from airflow.models.taskinstance import TaskInstance as TI
 from sqlalchemy import Text, cast, select
 
 from airflow_handoff._schema import keys
-from airflow_handoff._schema.envelopes import list_serialized_tasks
+from airflow_handoff._schema.envelopes import list_serialized_tasks, strip_envelopes
 from airflow_handoff._store.cache import LruCache
 from airflow_handoff._store.records import (
     to_id_column_type,
@@ -54,6 +54,24 @@ def read_serialized_dag(dag_id: str, dag_version_id: str | None) -> dict[str, An
     if not data:
         return {}
     return {**data.get("dag", data), "__version": data.get("__version")}
+
+
+def read_param_schemas(dag_id: str, dag_version_id: str | None) -> list[tuple[str, dict[str, Any]]]:
+    """Return the name and the schema of each param of a Dag and of its tasks."""
+    if dag_version_id is None:  # The latest version can change.
+        return _read_param_schemas.__wrapped__(dag_id, None)
+    return _read_param_schemas(dag_id, dag_version_id)
+
+
+@functools.lru_cache(maxsize=256)
+def _read_param_schemas(dag_id: str, dag_version_id: str | None) -> list[tuple[str, dict[str, Any]]]:
+    dag = read_serialized_dag(dag_id, dag_version_id)
+    schemas = []
+    for owner in (dag, *(task.get("__var", task) for task in dag.get("tasks", ()))):
+        for name, param in dict(owner.get("params") or ()).items():
+            if isinstance(param, dict) and (schema := strip_envelopes(param.get("schema"))):
+                schemas.append((name, schema))
+    return schemas
 
 
 def list_native_dag_ids() -> list[str]:

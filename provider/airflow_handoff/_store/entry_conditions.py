@@ -107,13 +107,17 @@ def match_tasks_with_answer(match_answer: Callable[[Any], Any]) -> ColumnElement
     return query.correlate_except(answer, current).exists()
 
 
+def select_delegator(log_table: Any) -> Any:
+    """Select the name of the user for whom an answer was given, as JSON."""
+    return select_text_after(select_json_between(log_table.extra, '"on_behalf_of": {', "}"), '"name": ')
+
+
 def match_name_in_answer(log_table: Any, name: str) -> ColumnElement[bool]:
     """Match the entries of answers by part of the name of their user, or of their delegator."""
-    delegator = select_text_after(select_json_between(log_table.extra, '"on_behalf_of": {', "}"), '"name": ')
     return or_(
         match_substring(log_table.owner, name),
         match_substring(log_table.owner_display_name, name),
-        match_json_substring(delegator, name),
+        match_json_substring(select_delegator(log_table), name),
     )
 
 

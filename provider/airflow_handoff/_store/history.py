@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import functools
 import heapq
+import json
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 from datetime import datetime
@@ -31,11 +32,13 @@ from airflow_handoff._store.entry_conditions import (
     match_tasks_with_answer,
     select_attempt_id,
     select_comparable_ids,
+    select_delegator,
 )
 from airflow_handoff._store.inbox import (
     ACTIVE_STATES,
     Order,
     RequestFilters,
+    list_spellings,
     match_word_in_detail,
     match_word_in_request,
     match_word_in_task,
@@ -230,7 +233,8 @@ def _select_answered(filters: RequestFilters) -> AnySelect:
         *match_time_range(HITLDetail.responded_at, filters.since, filters.until),
     )
     if filters.approver:
-        in_row = match_substring(HITLDetail.responded_by_user_name, filters.approver)
+        name: Any = HITLDetail.responded_by_user_name
+        in_row = match_substring(name, filters.approver) | name.in_(filters.usernames)
         query = query.where(in_row | match_tasks_with_answer(lambda answer: _match_approver(answer, filters)))
     if not filters.words:
         return query
@@ -326,13 +330,22 @@ def _match_words_before_retry(filters: RequestFilters) -> ColumnElement[bool]:
 
 
 def _match_approver(log_table: Any, filters: RequestFilters) -> Any:
-    return log_table.owner.in_(filters.usernames) | match_name_in_answer(log_table, filters.approver)
+    is_delegator = select_delegator(log_table).in_(_list_json_spellings(filters.usernames))
+    return (
+        log_table.owner.in_(filters.usernames)
+        | is_delegator
+        | match_name_in_answer(log_table, filters.approver)
+    )
+
+
+def _list_json_spellings(names: Sequence[str]) -> list[str]:
+    return sorted({json.dumps(name, ensure_ascii=is_ascii) for name in names for is_ascii in (True, False)})
 
 
 def _match_word(log_table: Any, word: str) -> ColumnElement[bool]:
     question = select_json_between(log_table.extra, _SUBJECT_MARKER, '"responded_at": ')
     return or_(
-        match_json_substring(question, word),
+        *(match_json_substring(question, spelling) for spelling in list_spellings(word)),
         match_substring(log_table.dag_id, word),
         match_substring(log_table.run_id, word),
     )

@@ -6,11 +6,13 @@ Queries select narrow keys first and load full rows only for one page. Sorting f
 from __future__ import annotations
 
 import functools
+import re
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
+from airflow.models.dag import DagModel
 from airflow.models.dagrun import DagRun
 from airflow.models.taskinstance import TaskInstance as TI
 from airflow.models.xcom import XComModel
@@ -63,6 +65,7 @@ if TYPE_CHECKING:
 Order = Literal["oldest", "newest", "deadline", "dag", "subject"]
 #: Further search terms are ignored.
 MAX_SEARCH_WORDS = 12
+_AMOUNT = re.compile(r"(?P<whole>[0-9]{1,3}([,.'\u2019][0-9]{3})+|[0-9]+)([.,](?P<fraction>[0-9]{1,2}))?")
 #: The states of a task that is waiting for an answer or processing one.
 ACTIVE_STATES = sorted({*SUSPENDED_STATES, "scheduled", "queued", "running"})
 
@@ -123,6 +126,16 @@ class RequestFilters:
         return self.text.split()[:MAX_SEARCH_WORDS]
 
 
+def list_spellings(word: str) -> list[str]:
+    """Return a search term, and the stored form of an amount such as ``1,250.50`` or ``1.250,50``."""
+    match = _AMOUNT.fullmatch(word)
+    if match is None:
+        return [word]
+    digits = re.sub(r"\D", "", match["whole"])
+    number = f"{digits}.{(match['fraction'] or '').rstrip('0')}".removesuffix(".")
+    return list(dict.fromkeys((word, number)))
+
+
 class RequestKey(NamedTuple):
     """The columns that determine whether a request belongs in a user's list.
 
@@ -160,7 +173,9 @@ def _match_word_in_table(word: str) -> ColumnElement[bool]:
     sha256 = _select_state_field("result", "table", "released", "sha256")
     cells = select_json_as_text(type_coerce(xcom_model.value, JSON)["cells"].as_string())
     files = select(xcom_model.key).where(
-        *is_own, xcom_model.key == XCom.FILE + sha256, match_json_substring(cells, word)
+        *is_own,
+        xcom_model.key == XCom.FILE + sha256,
+        or_(*(match_json_substring(cells, text) for text in list_spellings(word))),
     )
     return and_(TI.custom_operator_name == "@task.approval", files.correlate(TI).exists())
 
@@ -185,19 +200,24 @@ def match_word_in_request(word: str) -> ColumnElement[bool]:
 def match_word_in_detail(detail: Any, word: str) -> ColumnElement[bool]:
     """Match the rows of ``hitl_detail``, or of an alias, that contain a search term."""
     forms = (detail.params, detail.params_input)
+    spellings = list_spellings(word)
     return or_(
-        match_substring(detail.subject, word),
-        match_substring(detail.body, word),
-        *(match_json_substring(select_json_as_text(column), word) for column in forms),
+        *(match_substring(column, text) for column in (detail.subject, detail.body) for text in spellings),
+        *(match_json_substring(select_json_as_text(column), text) for column in forms for text in spellings),
     )
 
 
 def match_word_in_task(word: str) -> ColumnElement[bool]:
-    """Match the task instances that have a search term in their IDs, the result under review or a vote."""
+    """Match the task instances that have a search term in their origin, the result under review or a vote."""
+    spellings = list_spellings(word)
+    named_dags = select(DagModel.dag_id).where(match_substring(DagModel._dag_display_property_value, word))
     return or_(
         match_substring(TI.dag_id, word),
+        TI.dag_id.in_(named_dags),
         match_substring(TI.run_id, word),
-        match_json_substring(select_pending_result(), word),
+        match_substring(TI._rendered_map_index, word),
+        *(match_json_substring(select_pending_result(), text) for text in spellings),
+        *(match_substring(_select_state_field("result", "table", "sums"), text) for text in spellings[1:]),
         match_tasks_with_answer(lambda answer: match_word_in_vote(answer, word)),
     )
 

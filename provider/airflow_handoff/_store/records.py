@@ -177,6 +177,9 @@ class RequestRecord:
     partition_key: str | None = None
     run_after: datetime | None = None
     pool: str | None = None
+    logical_date: datetime | None = None
+    dag_display_name: str | None = None
+    rendered_map_index: str | None = None
 
     @property
     def task_key(self) -> TaskKey:
@@ -307,6 +310,9 @@ def _build_request_query(has_edge_jobs: bool) -> AnySelect:
         (DagRun.partition_key if HAS_PARTITIONS else null()).label("partition_key"),
         DagRun.run_after,
         TI.pool,
+        DagRun.logical_date,
+        DagModel._dag_display_property_value.label("dag_display_name"),
+        TI._rendered_map_index.label("rendered_map_index"),
     )
     return (
         query.outerjoin(Job, (Job.id == TI.queued_by_job_id) & (Job.state == "running"))
@@ -380,6 +386,9 @@ def parse_request_record(result: AnyRow) -> RequestRecord:
         partition_key=row.partition_key,
         run_after=row.run_after,
         pool=row.pool,
+        logical_date=row.logical_date,
+        dag_display_name=row.dag_display_name,
+        rendered_map_index=row.rendered_map_index,
     )
 
 

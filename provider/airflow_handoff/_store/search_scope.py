@@ -11,13 +11,19 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
+from airflow.models.dag import DagModel
 from airflow.models.dagrun import DagRun
 from airflow.models.log import Log
 from airflow.models.taskinstance import TaskInstance as TI
 from sqlalchemy import Text, cast, func, or_, select
 
 from airflow_handoff._store import history
-from airflow_handoff._store.inbox import RequestFilters, select_pending_result, select_requests
+from airflow_handoff._store.inbox import (
+    RequestFilters,
+    list_spellings,
+    select_pending_result,
+    select_requests,
+)
 from airflow_handoff._store.sql import fetch_rows, get_dialect
 
 if TYPE_CHECKING:
@@ -36,7 +42,8 @@ def narrow_search(filters: RequestFilters) -> RequestFilters:
     until = filters.until or datetime.now(UTC)
     if get_dialect() != "postgresql" or (filters.since and until - filters.since < _MIN_PERIOD):
         return filters
-    fragments = sorted(filter(None, map(_find_plain_fragment, filters.words)), key=len, reverse=True)
+    words = [word for word in filters.words if list_spellings(word) == [word]]
+    fragments = sorted(filter(None, map(_find_plain_fragment, words)), key=len, reverse=True)
     for fragment in fragments[:_MAX_SCANS]:
         if (runs := _find_runs(filters, fragment)) is not None:
             dag_ids = {dag_id for dag_id, _ in runs}
@@ -72,13 +79,14 @@ def _list_scans(filters: RequestFilters, fragment: str) -> list[AnySelect]:
         *filters.build_conditions(Log),
         _match_any(fragment, Log.extra, Log.owner, Log.owner_display_name, Log.dag_id, Log.run_id),
     )
+    named_dags = select(DagModel.dag_id).where(_match_any(fragment, DagModel._dag_display_property_value))
     in_ids = select(DagRun.dag_id, DagRun.run_id).where(
         *replace(filters, task_id="").build_conditions(DagRun),
-        _match_any(fragment, DagRun.dag_id, DagRun.run_id),
+        _match_any(fragment, DagRun.dag_id, DagRun.run_id) | DagRun.dag_id.in_(named_dags),
     )
     answered = select_requests(filters, TI.dag_id, TI.run_id).where(HITLDetail.responded_at.is_not(None))
     row_columns = (HITLDetail.subject, HITLDetail.body, HITLDetail.params, HITLDetail.params_input)
-    in_rows = answered.where(_match_any(fragment, *row_columns))
+    in_rows = answered.where(_match_any(fragment, *row_columns, TI._rendered_map_index))
     in_results = answered.where(TI.next_method.is_not(None), _match_any(fragment, select_pending_result()))
     return [in_entries, in_ids, in_rows, in_results]
 

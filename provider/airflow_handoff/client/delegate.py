@@ -133,7 +133,10 @@ def delegate(
             summary = f"{receiver} can answer for {delegation.get('from')} {_format_period(delegation)}"
             _warn_if_unverified(result, receiver, f"run `handoff delegate --to {receiver} --revoke`")
     summary = f"{summary}. Pending requests affected: {result.get('open_requests')}."
-    print_result(result, as_json, " ".join([summary, *result.get("limits", ())]))
+    replaced = [
+        f"Once it begins, it replaces the one {_format_period(old)}." for old in result.get("replaced", ())
+    ]
+    print_result(result, as_json, " ".join([summary, *replaced, *result.get("limits", ())]))
 
 
 def _warn_if_unverified(result: Mapping[str, Any], receiver: str, remedy: str) -> None:

@@ -32,10 +32,14 @@ class Ineligible(msgspec.Struct, frozen=True):
     :param reason: A one-sentence explanation.
     :param cause: ``excluded`` by the policy, ``not_assigned``, or ``person`` if the user belongs to a
         different escalation level.
+    :param escalated_to: The users who have replaced this one.
+    :param starts: When the user's own step begins, such as ``in 3 hours``.
     """
 
     reason: str
     cause: IneligibilityCause
+    escalated_to: tuple[Respondent, ...] = ()
+    starts: str = ""
 
 
 Eligibility = Eligible | Ineligible
@@ -74,15 +78,13 @@ def evaluate_eligibility(
     if admitted is None:
         admitted = _is_still_admitted(state, user, now)
     if not admitted:
-        names = ", ".join(other.name for other in list_assignees_and_delegates(state, now))
-        clause = "" if state.allows_delegation else ", which does not allow delegation"
-        reason = f"{user.name} is not assigned to this request{clause}. Assignees: {names}."
-        return Ineligible(reason, "not_assigned")
-    delegators = []
-    if not user.is_one_of(assignees):
-        delegators = _list_delegators(state, user, now)
-    elif (state.delegations or state.reassignments) and is_before_own_step(state, user, now):
-        delegators = _list_eligible_delegators(state, user, now)
+        return _explain_missing_assignment(state, user, now)
+    return _evaluate_turn(state, user, now)
+
+
+def _evaluate_turn(state: RequestState, user: Respondent, now: datetime) -> Eligibility:
+    """Return whether an admitted user may answer at this escalation level, and for whom."""
+    delegators = _list_represented_users(state, user, now)
     if not delegators:
         return _find_policy_denial(state, user, now) or Eligible()
     denials = {delegator: _find_policy_denial(state, delegator, now) for delegator in delegators}
@@ -90,6 +92,23 @@ def evaluate_eligibility(
     if not eligible_users:
         return next(filter(None, denials.values()))
     return Eligible(_choose_delegator(state, user, eligible_users))
+
+
+def _explain_missing_assignment(state: RequestState, user: Respondent, now: datetime) -> Ineligible:
+    names = ", ".join(other.name for other in list_assignees_and_delegates(state, now))
+    clause = "" if state.allows_delegation else ", which does not allow delegation"
+    return Ineligible(
+        f"{user.name} is not assigned to this request{clause}. Assignees: {names}.", "not_assigned"
+    )
+
+
+def _list_represented_users(state: RequestState, user: Respondent, now: datetime) -> list[Respondent]:
+    """Return the delegators for whom *user* would answer. An assignee answers for none in their own step."""
+    if not user.is_one_of(state.question.assigned_users):
+        return _list_delegators(state, user, now)
+    if (state.delegations or state.reassignments) and is_before_own_step(state, user, now):
+        return _list_eligible_delegators(state, user, now)
+    return []
 
 
 def is_before_own_step(state: RequestState, user: Respondent, now: datetime) -> bool:
@@ -277,7 +296,9 @@ def _find_policy_denial(state: RequestState, user: Respondent, now: datetime) ->
     if exclusive_level:
         names = join_with_and([other.name for other in current_assignees])
         return Ineligible(
-            f"{user.name} can no longer answer because the request was escalated to {names}.", "person"
+            f"{user.name} can no longer answer because the request was escalated to {names}.",
+            "person",
+            escalated_to=current_assignees,
         )
     later_steps = [step for step in rules.levels[level:] if user.is_one_of(step.people)]
     if not later_steps or not rules.first:
@@ -289,7 +310,7 @@ def _find_policy_denial(state: RequestState, user: Respondent, now: datetime) ->
             rules.due(state.asked_at, later_steps[0].after), now, rounding=round
         )
     text = f"{user.name} cannot answer yet, but may answer {delay_text} if the request is still pending."
-    return Ineligible(text, "person")
+    return Ineligible(text, "person", starts=delay_text)
 
 
 def join_with_and(items: Sequence[str]) -> str:

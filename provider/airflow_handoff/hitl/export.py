@@ -146,7 +146,7 @@ COLUMNS = _index_by_name(
     Column("map_index", "Map index", 13, "The index of a mapped task.", int),
     Column("iteration", "Iteration", 11, "The iteration of a task in a loop.", int | None),
     Column("try_number", "Attempt", 11, "The try number.", int | None),
-    Column("id", "Entry ID", 11, "The audit log entry, to which the other sheets refer.", int),
+    Column("id", "Entry ID", 11, "The audit log entry, if it has one. The other sheets refer to it.", int),
     Column("digest", "Digest", 20, "Identifies the question, values and files that the user saw."),
     Column(
         "changes",
@@ -171,6 +171,10 @@ COLUMNS = _index_by_name(
     ),
     RECORDED_COLUMNS["arrived_at"],
     *RECORDED_COLUMNS.values(),
+    Column("who_name", "Approver's name", 20, "The full name at the time of the export. Users can edit it."),
+    Column("for_whom_name", "Assignee's name", 20, "The same for `for_whom`."),
+    Column("requester_name", "Requester's name", 20, "The same for `requester`."),
+    Column("summary", "In words", 18, "The options as the timeline has them, such as `requested changes`."),
 )
 #: The columns that the other sheets repeat to identify a decision.
 _DECISION_COLUMNS = [COLUMNS[name] for name in ("id", "when", "dag_id", "run_id", "task_id")]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -158,6 +158,14 @@ def mask_passwords(value: Any, schema: Mapping[str, Any]) -> Any:
     if not has_password_format(schema):
         return value
     return _mask_password_parts(value, [schema], root=schema)
+
+
+def mask_params(conf: Any, schemas: Iterable[tuple[str, Mapping[str, Any]]]) -> Any:
+    """Mask the passwords in a run's configuration, given the name and the schema of each param."""
+    for name, schema in schemas:
+        if isinstance(conf, Mapping) and name in conf:
+            conf = {**conf, name: mask_passwords(conf[name], schema)}
+    return conf
 
 
 def has_password_format(schema: object) -> bool:

@@ -196,7 +196,7 @@ def _find_schema_errors(
         yield (), f"cannot be checked because the schema reference {error.ref!r} was not found"
     except TimeoutError as error:
         cause = f"the pattern {shorten_text(str(error), limit=100)!r} took longer than {PATTERN_SECONDS:g} s"
-        yield (), f"cannot be checked because {cause}. Ask the Dag author to simplify it"
+        yield (), f"cannot be checked because {cause}. Ask the owner of this form to simplify it"
     except RecursionError:
         yield (), "cannot be checked because the schema refers to itself endlessly"
 
@@ -208,7 +208,7 @@ def _describe_pattern_error(error: Any, description: str | None) -> str:
     if digits := re.fullmatch(r"\^(?:\\d|\[0-9])\{(\d+)(?:,(\d+))?}\$", pattern):
         expected = f"enter {' to '.join(filter(None, digits.groups()))} digits"
     elif examples:
-        expected = f"for example, enter {examples[0]}"
+        expected = f"enter it like {examples[0]}"
     else:
         expected = f"it must match the pattern {pattern}"
     return (
@@ -231,7 +231,7 @@ def _unwrap_optional_error(error: Any) -> list[Any]:
 _MESSAGES = {
     "type": "{} must be {}",
     "enum": "{} is not one of {}",
-    "format": "{} is not a valid {}",
+    "format": "{} does not have the format {}",
     "minLength": "{} must have at least {} characters",
     "maxLength": "{} must have at most {} characters",
     "minItems": "the number of items must be at least {1}",

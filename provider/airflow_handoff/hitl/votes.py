@@ -84,17 +84,23 @@ def compute_progress(
 
 
 def describe_cast_votes(
-    state: RequestState, secret_fields: Collection[str], *, with_changes: bool = True
+    state: RequestState,
+    secret_fields: Collection[str],
+    format_name: Callable[[str], str] | None = None,
+    *,
+    with_changes: bool = True,
 ) -> str:
     """List the votes with their corrections: ``ada approved, bob rejected``.
 
     :param secret_fields: The fields whose corrections are named without their values.
+    :param format_name: For a message to users. Otherwise the text is that of the stored tally.
     """
     phrases = []
     for vote in state.votes:
         verb = choose_verb(vote, offers_final_rejection=state.offers_final_rejection)
         changes = _describe_changes(state, vote, secret_fields) if with_changes else ""
-        phrases.append(f"{name_voter(vote)} {verb}{changes}")
+        action = _describe_action(vote, verb, format_name) if format_name else f"{name_voter(vote)} {verb}"
+        phrases.append(f"{action}{changes}")
     return ", ".join(phrases)
 
 
@@ -180,7 +186,12 @@ def choose_verb(vote: Vote, *, offers_final_rejection: bool) -> str:
 
 
 def describe_vote_to_voter(
-    state: RequestState, user: Respondent, *, has_checklist: bool = False, is_for_delegate: bool = False
+    state: RequestState,
+    user: Respondent,
+    format_name: Callable[[str], str] = str,
+    *,
+    has_checklist: bool = False,
+    is_for_delegate: bool = False,
 ) -> str | None:
     """Describe a user's vote to them: ``you approved; one more is needed.``
 
@@ -191,11 +202,11 @@ def describe_vote_to_voter(
     if vote is None or state.policy is None:
         return None
     verb = choose_verb(vote, offers_final_rejection=state.offers_final_rejection)
-    action = f"{name_voter(vote)} {verb}"
+    action = _describe_action(vote, verb, format_name)
     if vote.respondent and vote.respondent.is_same_as(user) and not is_for_delegate:
         action = f"you {verb}"
         if vote.on_behalf_of:
-            action += f" for {vote.on_behalf_of.name}"
+            action += f" for {format_name(vote.on_behalf_of.name)}"
     missing_count = needed_approvals(state.policy) - count_filled_slots(state.policy, state.votes)
     missing_rejections = state.policy.required_rejections - count_votes(state.votes, "rejected")
     if missing_count == 0 or (not vote.approved and missing_rejections <= 0):
@@ -263,6 +274,11 @@ def name_voter(vote: Vote, format_name: Callable[[str], str] = str, *, in_list: 
     name = format_name(vote.respondent.name) if vote.respondent else None
     delegator = format_name(vote.represented.name) if vote.represented else None
     return format_actor(name, delegator, in_list=in_list)
+
+
+def _describe_action(vote: Vote, verb: str, format_name: Callable[[str], str]) -> str:
+    name = format_name(vote.respondent.name) if vote.respondent else "somebody"
+    return f"{name} {verb} for {format_name(vote.represented.name)}" if vote.represented else f"{name} {verb}"
 
 
 def _describe_changes(state: RequestState, vote: Vote, secret_fields: Collection[str]) -> str:

@@ -58,7 +58,7 @@ Original request
 {% endif %}
 {% if handoff.earlier %}
 
-Earlier in this run
+Earlier answers
 
 {{ handoff.earlier|join("\\n") }}
 {% endif %}
@@ -68,7 +68,7 @@ Earlier in this run
 {% endif %}
 
 {% if handoff.signed %}
-Answer as {{ handoff.person.name }}, without a login: {{ handoff.link }}
+Answer as {{ handoff.format_name(handoff.person.name) }}, without a login: {{ handoff.link }}
 {% for option, link in handoff.option_links.items() if not handoff.omission %}
   {{ option }}: {{ link }}
 {% endfor %}
@@ -77,28 +77,16 @@ Do not forward this message. Anyone with the link can answer as you.
 {{ "Answer" if handoff.is_open else "View request" }}: {{ handoff.link }}
 {% endif %}
 {% if handoff.on_behalf_of %}
-You are answering on behalf of {{ handoff.on_behalf_of.name }}.
+You are answering for {{ handoff.format_name(handoff.on_behalf_of.name) }}.
 {% endif %}
 {% if handoff.deadline and handoff.is_open %}
-Due {{ handoff.deadline.strftime("%Y-%m-%d %H:%M %Z") }}. {{ handoff.at_deadline }}
+Due {{ handoff.due }}. {{ handoff.at_deadline }}
 {% endif %}
 
-Requested by {{ handoff.started_by }}
-{{- handoff.started_at.strftime(" on %Y-%m-%d at %H:%M %Z") if handoff.started_at }}
-
-{% if handoff.logical_date %}
-Logical date: {{ handoff.logical_date }}
-{% endif %}
-{% if handoff.partition_key %}
-Partition: {{ handoff.partition_key }}
-{% endif %}
-{% if handoff.run_page %}
-Run: {{ handoff.run_page }}
-Task and log: {{ handoff.task_page }}
-{% endif %}
+{{ handoff.byline }}
 {% if handoff.conf %}
 
-Run configuration
+Also submitted
 
 {{ handoff.conf_text }}
 {% endif %}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import logging
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, cast
@@ -13,6 +13,7 @@ from urllib.parse import urlencode
 from pydantic_core import to_jsonable_python
 
 from airflow_handoff._airflow import plugin_calls
+from airflow_handoff._utils.text import capitalize_first
 from airflow_handoff.compat import comms, secrets, settings
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import transitions
@@ -25,11 +26,14 @@ from airflow_handoff.hitl.approvers import (
 )
 from airflow_handoff.hitl.delivery import links
 from airflow_handoff.hitl.delivery.token import LinkClaim, LinkKeys
-from airflow_handoff.hitl.fields import CANONICAL, rendering
+from airflow_handoff.hitl.fields import CANONICAL, Formats, rendering
+from airflow_handoff.hitl.masking import mask_params
 from airflow_handoff.hitl.presentation import markdown, result, text
 from airflow_handoff.hitl.presentation.checklist import YOU
+from airflow_handoff.hitl.presentation.denials import address_ineligibility
 from airflow_handoff.hitl.presentation.description import Circumstances, describe_request
 from airflow_handoff.hitl.presentation.earlier_attempts import EARLIER_ATTEMPTS, EarlierAttempts
+from airflow_handoff.hitl.presentation.origin import Origin
 from airflow_handoff.hitl.presentation.rounds import describe_plain_rejection
 from airflow_handoff.hitl.question import APPROVE, REJECT, Question, Respondent
 from airflow_handoff.hitl.state import RequestState
@@ -89,6 +93,8 @@ class Notification:
     :param tables: The long tables in Markdown, if the default email has moved them below its buttons.
     :param earlier: In an email, the run's earlier requests and their answers, if the recipient may read them.
     :param aligned: Whether the tables in ``form_text`` are padded for a monospaced font.
+    :param origin: Where the request comes from, such as ``Monthly payments · Jan 1, 2027``.
+    :param names: The full names of the users whom it mentions, by login, if the auth manager knows them.
     """
 
     person: Respondent | None
@@ -122,6 +128,25 @@ class Notification:
     tables: str = ""
     earlier: tuple[str, ...] = ()
     aligned: bool = True
+    origin: str = ""
+    names: Mapping[str, str] = field(default_factory=dict, repr=False)
+
+    def format_name(self, login: str) -> str:
+        """Return a user's full name, or else the login."""
+        return self.names.get(login, login)
+
+    @property
+    def byline(self) -> str:
+        """The origin and the requester."""
+        request = f"requested by {self.format_name(self.started_by)}"
+        return f"{self.origin} · {request}" if self.origin else capitalize_first(request)
+
+    @property
+    def due(self) -> str:
+        """The deadline with the name of its month, or an empty string."""
+        if self.deadline is None:
+            return ""
+        return f"{self.deadline:%b} {self.deadline.day}, {self.deadline:%Y, %H:%M %Z}"
 
     def summarized(self, *, keep_tables: bool = False) -> Notification:
         """Return a copy in which each long table is replaced by its number of rows."""
@@ -395,6 +420,14 @@ def _fetch_deactivated_ids(context: Context, recipients: Sequence[Respondent]) -
         return ()
 
 
+def _iter_param_schemas(context: Context) -> Iterator[tuple[str, Mapping[str, Any]]]:
+    dag: Any = context.get("dag")
+    for owner in (dag, *getattr(dag, "tasks", ())):
+        params: Any = getattr(owner, "params", None) or {}
+        if hasattr(params, "get_param"):
+            yield from ((name, params.get_param(name).schema) for name in params)
+
+
 class _NotificationBuilder:
     """Builds the notifications for one event."""
 
@@ -411,7 +444,8 @@ class _NotificationBuilder:
         name = getattr(self._dag_run, "triggering_user_name", None)
         self._started_by = text.describe_run_trigger(name, getattr(run_type, "value", run_type))
         run_conf = getattr(self._dag_run, "conf", None) or {}
-        run_conf = secrets.redact_in_task(to_jsonable_python(run_conf, fallback=str))
+        run_conf = mask_params(to_jsonable_python(run_conf, fallback=str), _iter_param_schemas(context))
+        run_conf = secrets.redact_in_task(run_conf)
         conf_text = (
             rendering.render_value(run_conf, CANONICAL, layout=rendering.Layout.MESSAGE) if run_conf else ""
         )
@@ -432,6 +466,28 @@ class _NotificationBuilder:
         )
         self._at_deadline = self._description.describe_timeout()
         self._note = context.get("handoff_note")
+        self._names = plugin_calls.fetch_display_names(self._ti, self._list_logins(name))
+        origin = Origin(
+            self._ti.dag_id,
+            self._ti.run_id,
+            comms.get_map_index(self._ti),
+            comms.get_iteration(self._ti),
+            dag_name=getattr(context.get("dag"), "dag_display_name", None),
+            partition_key=getattr(self._dag_run, "partition_key", None),
+            run_type=getattr(run_type, "value", run_type),
+            logical_date=getattr(self._dag_run, "logical_date", None),
+        )
+        self._origin = origin.describe(Formats("en"))
+
+    def _list_logins(self, requester: str | None) -> list[str]:
+        """Return the users whom a message can mention."""
+        state = self._state
+        voters = (
+            user for vote in (*state.earlier, *state.votes) for user in (vote.respondent, vote.represented)
+        )
+        logins = {user.name for user in (*list_assignees_and_delegates(state), *voters) if user}
+        logins.update(self._description.list_user_names(), filter(None, (requester, self._event.get("by"))))
+        return sorted(logins)
 
     def _render_body(self, *, is_shared: bool) -> tuple[str, str]:
         """Return the body in Markdown and as plain text."""
@@ -464,7 +520,8 @@ class _NotificationBuilder:
         if keys is not None and person and is_open:
             link, option_links = self._build_signed_links(keys, person)
         signed = link != page
-        mark, news = self._describe_event(person, status)
+        mark, news = self._describe_event(person, status, self._names)
+        _, news_with_logins = self._describe_event(person, status, {}) if self._names else (mark, news)
         omission = ""
         if self.is_open:
             omission = content.describe_omission(state, shows_form=person is not None)
@@ -488,7 +545,7 @@ class _NotificationBuilder:
             "signed": signed,
             "event": event,
             "open": is_open,
-            "news": list(news),
+            "news": list(news_with_logins),
             "started_by": self._started_by,
             "started_at": started_at.isoformat() if started_at else None,
         }
@@ -522,6 +579,8 @@ class _NotificationBuilder:
             logical_date=self._logical_date,
             partition_key=getattr(self._dag_run, "partition_key", None) or "",
             omission=omission,
+            origin=self._origin,
+            names=self._names,
         )
 
     def _build_signed_links(self, keys: LinkKeys, person: Respondent) -> tuple[str, dict[str, str]]:
@@ -532,17 +591,20 @@ class _NotificationBuilder:
         return request_link, {option: self._sign_link(keys, person, option) for option in options}
 
     def _describe_event(
-        self, person: Respondent | None, status: Eligible | Ineligible
+        self, person: Respondent | None, status: Eligible | Ineligible, names: Mapping[str, str]
     ) -> content.Announcement:
         """Describe the event to one recipient."""
         state = self._state
         delegator = status.on_behalf_of if isinstance(status, Eligible) else None
 
+        def format_full_name(name: str) -> str:
+            return names.get(name, name)
+
         def format_name(name: str) -> str:
-            return YOU if person is not None and name in person.known_by else name
+            return YOU if person is not None and name in person.known_by else format_full_name(name)
 
         mark, news = content.describe_event(
-            state, self._description, self._event, delegator or person, format_name
+            state, self._description, self._event, delegator or person, format_name, format_full_name
         )
         if person is not None and self.is_open and person.is_one_of(self._description.turned_away):
             mark = mark or "Answer again"
@@ -550,7 +612,7 @@ class _NotificationBuilder:
         if person is not None:
             news = (
                 *undone.describe_for_author(
-                    state, person, names_rows=not result.is_hidden_from_messages(state)
+                    state, person, format_full_name, names_rows=not result.is_hidden_from_messages(state)
                 ),
                 *news,
             )
@@ -564,7 +626,7 @@ class _NotificationBuilder:
         if delegator is not None and self._note:
             news = (*news, f"Note: {self._note}")
         if isinstance(status, Ineligible):
-            news = (*news, status.reason)
+            news = (*news, address_ineligibility(status, format_full_name))
         return mark, news
 
     def _sign_link(self, keys: LinkKeys, recipient: Respondent, option: str | None) -> str:

@@ -10,13 +10,14 @@ from airflow_handoff._utils.text import capitalize_first
 from airflow_handoff.compat import secrets
 from airflow_handoff.hitl import PATCH_FIELDS, masking
 from airflow_handoff.hitl.approvers import join_with_and, list_users_at_level
-from airflow_handoff.hitl.fields import display, resolve_field_type
+from airflow_handoff.hitl.fields import Formats, display, resolve_field_type
 from airflow_handoff.hitl.presentation import result
 from airflow_handoff.hitl.presentation.checklist import NameFormatter
 from airflow_handoff.hitl.presentation.description import Description
 from airflow_handoff.hitl.presentation.rounds import describe_objection
+from airflow_handoff.hitl.presentation.status import build_task_ending, summarize_ending
 from airflow_handoff.hitl.presentation.text import escape_markdown, truncate_at_word
-from airflow_handoff.hitl.question import APPROVED_OUTCOMES, Respondent, Vote, drop_comment
+from airflow_handoff.hitl.question import APPROVED_OUTCOMES, Answer, Respondent, Vote, drop_comment
 from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.request_uploads import list_request_uploads
 from airflow_handoff.hitl.state import InvalidAnswer, RequestState
@@ -29,7 +30,7 @@ if TYPE_CHECKING:
     from airflow.sdk import Context
 
 #: A recipient's locale is unknown, so values follow the language of the message.
-_FORMATS = result.ENGLISH
+_FORMATS = Formats("en")
 MAX_CHANGES = 10
 INCOMPLETE_NOTICE = "This message does not show everything. Open the request to review all of it."
 #: A short label for the subject, and sentences for the message.
@@ -166,19 +167,23 @@ def describe_event(
     event: Mapping[str, Any],
     user: Respondent | None,
     format_name: NameFormatter,
+    format_full_name: NameFormatter,
 ) -> Announcement:
-    """Describe an event to *user*: the recipient or their delegator, or ``None`` for a shared channel."""
-    if closing := _describe_closing(state, event):
+    """Describe an event to *user*: the recipient or their delegator, or ``None`` for a shared channel.
+
+    :param format_full_name: Unlike *format_name*, it does not call the recipient "you".
+    """
+    if closing := _describe_closing(state, event, format_full_name):
         return closing
     secret_fields = (
         masking.list_secret_corrections(secrets.redact_in_task, state) if user else state.question.form
     )
-    progress_lines = _describe_progress(description, format_name, secret_fields)
+    progress_lines = _describe_progress(description, format_name, format_full_name, secret_fields)
     if event["event"] == "reminded":
         return "Reminder", ("This request is still waiting for an answer.", *progress_lines)
     has_lost_approval = user is not None and _has_lost_approval(state, user)
     is_asked_again = has_lost_approval and event["event"] == "asked"
-    if not is_asked_again and (escalation := _describe_escalation(state, user)):
+    if not is_asked_again and (escalation := _describe_escalation(state, user, format_full_name)):
         mark, sentence = escalation
         return mark, (sentence, *progress_lines)
     invalid = _find_last_invalid_answer(state)
@@ -186,25 +191,29 @@ def describe_event(
         if result.is_hidden_from_messages(state):  # A validator's message may quote the result.
             return "Still open", ("Your answer was not accepted: open the request to see why.",)
         return "Still open", (f"Your answer was not accepted: {' '.join(invalid.reasons)}",)
-    changes = _describe_corrections(state, is_shared=user is None)
+    changes = _describe_corrections(state, format_full_name, is_shared=user is None)
     if changes or state.round > 1:
-        lines = [*_announce_round(state), *_truncate_changes(changes)]
+        lines = [*_announce_round(state, format_full_name), *_truncate_changes(changes)]
         if has_lost_approval:
             lines.append("Your approval no longer counts, because it was given before this change.")
         return "Changed", (
             *lines,
-            *_describe_progress(description, format_name, secret_fields, with_changes=False),
+            *_describe_progress(
+                description, format_name, format_full_name, secret_fields, with_changes=False
+            ),
         )
     return "", progress_lines
 
 
-def _describe_corrections(state: RequestState, *, is_shared: bool) -> tuple[str, ...]:
+def _describe_corrections(
+    state: RequestState, format_name: NameFormatter, *, is_shared: bool
+) -> tuple[str, ...]:
     hidden: Collection[str] = ()
     if result.is_hidden_from_messages(state):
         hidden = state.question.form if is_shared else result.get_correction_field_names(state)
     elif is_shared:
-        return authors.name_corrections(state)
-    return authors.describe_corrections(state, _FORMATS, build_masker(state), hidden)
+        return authors.name_corrections(state, format_name)
+    return authors.describe_corrections(state, _FORMATS, build_masker(state), hidden, format_name)
 
 
 def _has_lost_approval(state: RequestState, user: Respondent) -> bool:
@@ -216,6 +225,7 @@ def _has_lost_approval(state: RequestState, user: Respondent) -> bool:
 def _describe_progress(
     description: Description,
     format_name: NameFormatter,
+    format_full_name: NameFormatter,
     secret_fields: Collection[str],
     *,
     with_changes: bool = True,
@@ -225,7 +235,9 @@ def _describe_progress(
     lines = []
     if checklist is not None and description.state is not None and not checklist.is_single_answer:
         if description.replies:
-            votes = describe_cast_votes(description.state, secret_fields, with_changes=with_changes)
+            votes = describe_cast_votes(
+                description.state, secret_fields, format_full_name, with_changes=with_changes
+            )
             lines.append(f"{votes}.")
         elif checklist.required > 1:
             lines.append(f"This request needs {checklist.required} approvals.")
@@ -235,7 +247,9 @@ def _describe_progress(
     return tuple(lines)
 
 
-def _describe_escalation(state: RequestState, user: Respondent | None) -> tuple[str, str] | None:
+def _describe_escalation(
+    state: RequestState, user: Respondent | None, format_name: NameFormatter
+) -> tuple[str, str] | None:
     """Return the label and the sentence for an escalation, unless *user* was assigned from the start."""
     if state.policy is None or state.level == 0:
         return None
@@ -246,13 +260,25 @@ def _describe_escalation(state: RequestState, user: Respondent | None) -> tuple[
         if limit := explain_unneeded_approval(state, user, datetime.now(UTC)):
             return "Escalated", f"This request was escalated to you. {limit}"
         return "Your turn", "This request was escalated to you."
-    names = join_with_and([assignee.name for assignee in eligible])
+    names = join_with_and([format_name(assignee.name) for assignee in eligible])
     return "Escalated", f"This request was escalated to {names}."
 
 
-def _describe_closing(state: RequestState, event: Mapping[str, Any]) -> Announcement | None:
-    summary = event.get("said", "")
-    respondent_name = event.get("by")
+def _summarize_outcome(state: RequestState, event: Mapping[str, Any], format_name: NameFormatter) -> str:
+    """Return the summary of the event, with full names if users have decided."""
+    if not event.get("by") or "outcome" not in event or event["event"] == "timed_out":
+        return str(event.get("said", ""))
+    answer = Answer(
+        chosen_options=tuple(event.get("chosen", ())), respondent=Respondent.from_value(event["by"])
+    )
+    return summarize_ending(build_task_ending(state, event["outcome"], answer, timedout=False), format_name)
+
+
+def _describe_closing(
+    state: RequestState, event: Mapping[str, Any], format_name: NameFormatter
+) -> Announcement | None:
+    summary = _summarize_outcome(state, event, format_name)
+    respondent_name = format_name(event["by"]) if event.get("by") else None
     comment = event.get("comment")
     comment_lines = []
     if comment:
@@ -262,7 +288,7 @@ def _describe_closing(state: RequestState, event: Mapping[str, Any]) -> Announce
             label = f"Answered by {respondent_name}" if respondent_name else "Answered"
             return label, (f"Answer: {summary}.", *comment_lines)
         case "cancelled" if event.get("outcome") == "superseded":
-            return "Superseded", ("This request was cancelled because a newer run was approved.",)
+            return "Superseded", ("This request was cancelled because a newer one was approved.",)
         case "answered" | "cancelled" if summary:
             label = capitalize_first(summary)
             return label, (f"{label}.", *comment_lines)
@@ -273,21 +299,21 @@ def _describe_closing(state: RequestState, event: Mapping[str, Any]) -> Announce
         case "timed_out":
             return "Timed out", ("This request timed out.",)
         case "cancelled":
-            text = "The earlier request of this task is obsolete, because the task was cleared or failed."
+            text = "This request is obsolete, because it was restarted or has failed."
             return "Cancelled", (f"{text} Any new request is sent separately.",)
     return None
 
 
-def _announce_round(state: RequestState) -> tuple[str, ...]:
+def _announce_round(state: RequestState, format_name: NameFormatter) -> tuple[str, ...]:
     """Name the round, and quote the rejections that started it."""
     rejections = list_starting_rejections(state)
     if not rejections:
         return ()
-    return (f"This is round {state.round}.", *map(_quote_rejection, rejections))
+    return (f"This is round {state.round}.", *(_quote_rejection(vote, format_name) for vote in rejections))
 
 
-def _quote_rejection(rejection: Vote) -> str:
-    name = rejection.respondent.name if rejection.respondent else "A reviewer"
+def _quote_rejection(rejection: Vote, format_name: NameFormatter) -> str:
+    name = format_name(rejection.respondent.name) if rejection.respondent else "A reviewer"
     ending = f": {rejection.comment}" if rejection.comment else "."
     return f"{name} {describe_objection(rejection)}{ending}"
 

@@ -222,9 +222,9 @@ def blocks(letter: Notification, subject: str) -> list[dict[str, Any]]:
     omission = letter.omission
     if not omission and max(map(len, texts)) > MAX_TEXT_CHARS:
         omission = INCOMPLETE_NOTICE
-    facts = [f"Requested by {letter.started_by}"]
+    facts = [letter.byline]
     if letter.deadline and letter.is_open:
-        facts.append(f"Due {letter.deadline:%Y-%m-%d %H:%M %Z}. {letter.at_deadline}".strip())
+        facts.append(f"Due {letter.due}. {letter.at_deadline}".strip())
     facts += build_forwarding_warning(letter.signed)
     links = [
         (option, url) for option, url in letter.option_links.items() if len(url) <= MAX_LINK and not omission

@@ -89,16 +89,7 @@ a { color: #3c5c89; }
 <div class="card news">{% for line in handoff.news %}<p>{{ line }}</p>{% endfor %}</div>
 {% endif %}
 <h1 dir="auto">{{ handoff.subject }}</h1>
-<p class="soft">Requested by <strong>{{ handoff.started_by }}</strong>
-{{- handoff.started_at.strftime(" on %Y-%m-%d at %H:%M %Z") if handoff.started_at }}<br>
-{% if handoff.logical_date %}
-Logical date: <strong>{{ handoff.logical_date }}</strong><br>
-{% endif %}
-{% if handoff.partition_key %}
-Partition: <strong>{{ handoff.partition_key }}</strong><br>
-{% endif %}
-{{ handoff.facts.dag_id }} &rsaquo; {{ handoff.facts.task_id }} &middot;
-<a href="{{ handoff.run_page }}">run</a> &middot; <a href="{{ handoff.task_page }}">task and log</a></p>
+<p class="soft" dir="auto">{{ handoff.byline }}</p>
 {% set decided = handoff.form and not handoff.is_open %}
 {% if decided %}
 <div class="card body">{{ handoff.form_html|safe }}</div>
@@ -111,20 +102,20 @@ Partition: <strong>{{ handoff.partition_key }}</strong><br>
 <div class="card body">{{ handoff.form_html|safe }}</div>
 {% endif %}
 {% if handoff.earlier %}
-<div class="card news"><p><strong>Earlier in this run</strong></p>
+<div class="card news"><p><strong>Earlier answers</strong></p>
 {% for line in handoff.earlier %}<p dir="auto">{{ line }}</p>{% endfor %}</div>
 {% endif %}
 {% if handoff.omission %}
 <p><strong>{{ handoff.omission }}</strong></p>
 {% endif %}
 {% if handoff.conf %}
-<details class="body"><summary>Run configuration</summary>{{ handoff.conf_html|safe }}</details>
+<div class="card body"><h3>Also submitted</h3>{{ handoff.conf_html|safe }}</div>
 {% endif %}
 {% if handoff.on_behalf_of %}
-<p>You are answering on behalf of <strong>{{ handoff.on_behalf_of.name }}</strong>.</p>
+<p>You are answering for <strong>{{ handoff.format_name(handoff.on_behalf_of.name) }}</strong>.</p>
 {% endif %}
 {% if handoff.deadline and handoff.is_open %}
-<p>Due <strong>{{ handoff.deadline.strftime("%Y-%m-%d %H:%M %Z") }}</strong>. {{ handoff.at_deadline }}</p>
+<p>Due <strong>{{ handoff.due }}</strong>. {{ handoff.at_deadline }}</p>
 {% endif %}
 {% if handoff.option_links and handoff.fits_html and not handoff.omission %}
 <div>
@@ -139,7 +130,7 @@ Partition: <strong>{{ handoff.partition_key }}</strong><br>
 <p><a href="{{ handoff.link }}">View request</a></p>
 {% endif %}
 {% if handoff.signed %}
-<p class="soft">Do not forward this email. Anyone with these links can answer as {{ handoff.person.name }}.
+<p class="soft">Do not forward this email. Anyone with these links can answer as you.
 Nothing happens until you confirm on the page that they open.</p>
 {% endif %}
 </div>

@@ -48,9 +48,9 @@ class RequestTeamsMessage(RequestNotifier):
             ):
                 letter = letter.summarized()
         texts = [*letter.news, letter.body_text, letter.form_text, letter.omission]
-        facts = [f"Requested by {letter.started_by}"]
+        facts = [letter.byline]
         if letter.deadline and letter.is_open:
-            facts.append(f"Due {letter.deadline:%Y-%m-%d %H:%M %Z}. {letter.at_deadline}".strip())
+            facts.append(f"Due {letter.due}. {letter.at_deadline}".strip())
         if self.text != TEXT:
             texts = [self._render_for_recipient(self.text, letter, context)]
             facts = []

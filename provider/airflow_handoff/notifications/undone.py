@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
 from airflow_handoff._utils.text import abbreviate_names
@@ -72,13 +72,15 @@ def list_authors(state: RequestState) -> list[Respondent]:
     )
 
 
-def describe_for_author(state: RequestState, user: Respondent, *, names_rows: bool) -> list[str]:
+def describe_for_author(
+    state: RequestState, user: Respondent, format_name: Callable[[str], str], *, names_rows: bool
+) -> list[str]:
     """Describe which corrections of a user were undone, and by whom."""
     names_by_approver: dict[str, list[str]] = {}
     for undone in find_undone_corrections(state):
         voters = [voter for voter in (undone.author.respondent, undone.author.on_behalf_of) if voter]
         if any(user.is_one_of([voter]) or voter.is_one_of([user]) for voter in voters):
-            approver = (undone.undone_by.respondent or undone.undone_by.counts_for).name
+            approver = format_name((undone.undone_by.respondent or undone.undone_by.counts_for).name)
             names_by_approver.setdefault(approver, []).append(_describe_correction(undone))
     if not names_rows:
         return [f"{approver} undid or replaced a change of yours." for approver in names_by_approver]

@@ -164,6 +164,10 @@ class DelegationMade(BaseModel):
     delegation: DelegationShown
     open_requests: int = Field(description="The number of pending requests that the delegate can now answer.")
     limits: list[str] = Field(description="Why the delegate cannot answer the other pending requests.")
+    replaced: list[DelegationShown] = Field(
+        default_factory=list,
+        description="The delegations that it replaces. A running one lasts until this one begins.",
+    )
     checked: bool = Field(description=_CHECKED_DESCRIPTION)
 
 

@@ -129,7 +129,7 @@ def test_enter_on_the_page_of_a_link_does_not_approve(airflow, site, browser, sc
     tab = Tab(browser, site, link(run, "ada").removeprefix("http://testserver"))
     assert press_enter_everywhere(browser, "#answer") == {"date", "checkbox", "textarea"}
     tab.submit(REJECT)
-    assert "you rejected" in browser.text()
+    assert "You rejected" in browser.text()
 
 
 @pytest.mark.full
@@ -175,7 +175,7 @@ def test_half_a_date_blocks_only_a_rejection_that_passes_it_on(airflow, site, br
     tab.click(REJECT)
     assert browser.run("return document.activeElement.id") == "field-0"
     tab.submit("[value='handoff:final']")
-    assert "you rejected" in browser.text()
+    assert "You rejected" in browser.text()
 
 
 def test_an_excluded_row_shows_its_proposed_values_and_blocks_nothing(airflow, site, browser):

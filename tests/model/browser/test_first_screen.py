@@ -6,14 +6,20 @@ from __future__ import annotations
 
 import pandas as pd
 import pytest
+from airflow.sdk import task
 from dev import supplier_invoices
+from pydantic import BaseModel
 from selenium.webdriver import Keys
 from tests.model.browser.tab import Tab, by_label
 from tests.model.browser.users import APPROVE
 from tests.model.reviews import Review, payments
+from tests.model.uploading import Store, Uploading, submit
 from tests.system.browser import PROGRAMS, Browser
 from tests.system.conftest import axe  # noqa: F401 - a fixture
 from tests.system.pages import faults, keep
+
+from airflow_handoff.decorators import Question
+from airflow_handoff.files import UploadedFile
 
 pytestmark = [pytest.mark.full, pytest.mark.needs(*PROGRAMS["chromium"])]
 
@@ -77,3 +83,35 @@ def test_the_button_bar_never_hides_the_focused_cell_on_a_phone(airflow, running
             browser.press(Keys.TAB)
             overlaps.append(browser.run(measure_overlap))
     assert max(overlap for overlap in overlaps if overlap is not None) <= 0
+
+
+class Contract(BaseModel):
+    """A result with a file."""
+
+    signer: str
+    signed: UploadedFile | None = None
+
+
+def test_the_form_of_round_two_begins_on_the_first_screen_of_a_phone(
+    airflow, running_site, tmp_path, monkeypatch
+):
+    Store(tmp_path / "store", monkeypatch)
+
+    def review() -> Contract:
+        """Accept the contract with Berg AB?"""
+        return Contract(signer="Eva Berg")
+
+    def revise(context, comment, review):
+        return Question(result=review.result)
+
+    arguments = {"edit": True, "revise": revise, "max_rounds": 3}
+    run = Uploading(airflow, lambda: task.approval(**arguments)(review)())
+    for name in ("draft.pdf", "final.pdf"):
+        page = run.open("ada").enter("comment", "This one has the signature")
+        submit(page, "Request changes", field_1=(name, b"%PDF-1.7 " + name.encode())).press("Request changes")
+    with Browser(prefers_shell=True) as browser:
+        Tab(browser, running_site, run.url)
+        keep(browser, "replaced-file")
+        browser.resize(360, 640)
+        assert "draft.pdf → final.pdf" in browser.text()
+        assert browser.find("#field-0").rect["y"] < 600

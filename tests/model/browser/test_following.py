@@ -66,19 +66,18 @@ def test_the_release_dag_takes_five_clicks(airflow, run, busy_inbox, site, brows
         browser.until(text, lambda: text in browser.text() and browser.run(IS_SETTLED))
 
     other_states = read_other_states()
-    assert inbox.read_texts(".list .badge.bad") == ["Dag is paused"]
+    assert inbox.read_texts(".list .badge.bad") == ["On hold"]
     inbox.submit(f".title a[href*='run_id={run_id}&task_id={task_ids[0]}']")
     for task_id in task_ids:
         if task_id == "region":
             inbox.submit("[value=EU]")
         else:
             inbox.submit("[value=OK]")
-    wait_for_text("Approve continues with route")
+    wait_for_text("this continues with “Route”")
     inbox.submit(APPROVE)
-    wait_for_text("the task that you choose")
+    browser.until("the branch", lambda: inbox.has("[value=announce]") and browser.run(IS_SETTLED))
     inbox.submit("[value=announce]")
-    wait_for_text("The run has finished.")
-    assert "View the run" in browser.text()
+    wait_for_text("This process has finished.")
     assert read_other_states() == other_states
 
 

@@ -47,3 +47,14 @@ def test_a_phone_has_select_all_and_the_queue_above_the_list(inbox, browser):
     assert 0 < browser.find("a.review").rect["y"] < browser.find("tbody tr").rect["y"]
     browser.click(by_label("Select all"))
     assert inbox.read_texts(".batch button") == ["Apply to 2 selected"]
+
+
+def test_the_selection_and_the_comment_survive_a_visit_to_a_request(airflow, site, browser):
+    run = Review(airflow, 5)
+    tab = Tab(browser, site, f"/handoff/inbox?dag={run.dag_id}")
+    tab.click("[name=request]")
+    tab.type("[name=comment]", "As agreed")
+    tab.submit(".title a")
+    tab.go_back()
+    assert (tab.has("[name=request]:checked"), tab.read_value("[name=comment]")) == (True, "As agreed")
+    browser.run("sessionStorage.clear()")

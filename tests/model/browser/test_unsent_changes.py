@@ -125,7 +125,7 @@ def test_a_reload_does_not_call_an_answer_on_its_way_unsent(tab, site, browser):
     text = browser.text()
     assert ("It may still be saved" in text, "unsent" in text, "Not sent" in text) == (True, False, False)
     site.delivers_answers.set()
-    browser.until("real state", lambda: "being validated" in browser.text())
+    browser.until("real state", lambda: "being checked" in browser.text())
 
 
 def test_two_tabs_keep_both_changes_or_say_that_one_is_lost(tab, browser):

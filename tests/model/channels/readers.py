@@ -16,9 +16,10 @@ from airflow_handoff.client.mcp import _dump_request_with_text
 from airflow_handoff.exceptions import HandoffError
 
 _NAME = re.compile(rf"\b(?:ada|bob|cleo|dan|{DELEGATE}|{ESCALATED_USER}|{REQUESTER})\b")
-_OUTDATED_ANSWER = "the task failed after the last answer, so that answer does not apply."
+_OUTDATED_ANSWER = "processing failed after the last answer, so that answer does not apply."
 _ASKED_AGAIN = re.compile(r"asked again\. ([^.\n]*)\.")
-_UNCOUNTED = re.compile(r"([^.\n]*) before the task was retried[^.\n]*\.")
+_UNCOUNTED = re.compile(r"([^.\n]*) before this was restarted[^.\n]*\.")
+_AWAITED_GROUP = re.compile(r"(?:waiting for|, and) (.*?) \((finance|security)\)")
 _OUTCOME_WORDS = {
     "approved": "approved",
     "rejected": "rejected",
@@ -60,8 +61,10 @@ def read_page(run, user):
     page = run.airflow.call(user, "GET", run.url).text
     heading = _find(r'<div class="heading">(.*?)<div class="(?:intro|decision|side)', page)
     status = "\n".join(re.findall(r'<(?:p|li)[^>]*class="status [^>]*>(.*?)</(?:p|li)>', heading))
-    asked_at = _find(r'Requested by.*?<time datetime="([^"]+)"', heading)
-    shown = re.sub(r'<ol class="timeline">.*?</ol>', "", page, flags=re.DOTALL)
+    asked_at = _find(r'requested by.*?<time datetime="([^"]+)"', heading)
+    shown = re.sub(
+        r'<ol class="timeline">.*?</ol>|<details class="technical">.*?</details>', "", page, flags=re.DOTALL
+    )
     return Reading(strip_tags(status), strip_tags(shown), asked_at, user, kind="page")
 
 
@@ -130,7 +133,7 @@ def read_channels(run, cli, story):
     readings = {
         "page": read_page(run, "bob"),
         "requester's page": read_page(run, REQUESTER),
-        "From my runs": read_list(run, REQUESTER, "inbox?view=asked"),
+        "Requested by me": read_list(run, REQUESTER, "inbox?view=asked"),
         "Airflow UI": read_airflow_page(run),
         "REST API": read_json(run.airflow.call("ada", "GET", path).json()),
         "handoff show": Reading(_find(r"\nstatus: +(.*?)\n\w", shown), shown.partition("\ntimeline:")[0]),
@@ -226,9 +229,9 @@ def _check_earlier_decision(text, kind, story):
     expected = (decision.deciders, decision.is_corrected, decision.has_other_subject)
     if details != ((set(), False, False) if kind == "message" else expected):
         yield f"the details of {decision} are wrong in {sentence!r}"
-    phrase, is_expected = "pay had already succeeded", story.was_paid and kind == "page"
+    phrase, is_expected = "already done, and may be repeated: pay", story.was_paid and kind == "page"
     if story.plan.shape == "mapped":  # Its outputs are chained, so no payment belongs to a rejected item.
-        phrase = "pay ran for at least one item"
+        phrase = "already done for at least one item"
         is_expected &= decision.outcome == "approved"
     if (phrase in text) != is_expected:
         yield "whether pay had succeeded is wrong"
@@ -240,18 +243,22 @@ def _check_lost_objections(text, story):
         yield f"the answers of {sorted(objectors)} were not counted, but it names {sorted(named)}"
     if story.stops_automatic_approval and "approved automatically" in text:
         yield "it promises an approval, but the timeout would fail"
-    if not story.stops_automatic_approval and "the task fails, because" in text:
+    if not story.stops_automatic_approval and "the request expires, because" in text:
         yield "it says that an answer stops the timeout, but none does"
 
 
 def _check_checklist(status, story, *, names_voters):
     lines = _parse_checklist(status)
+    is_short = bool(_AWAITED_GROUP.search(status))  # It has no counts, and omits complete groups.
     expected_lines = {
         label.lower(): (counts, story.list_awaited()[label])
         for label, counts in story.count_approvals().items()
     }
     for label, (expected_counts, awaited) in expected_lines.items():
         counts, phrase = lines.get(label, (None, ""))
+        if is_short:
+            phrase = {group: users for users, group in _AWAITED_GROUP.findall(status)}.get(label, "")
+            counts = expected_counts if bool(phrase) == (expected_counts[0] < expected_counts[1]) else None
         names = set(_NAME.findall(phrase))
         omitted_count = int(_find(r"(\d) others", phrase) or 0)
         if (
@@ -278,11 +285,11 @@ def _parse_checklist(status):
     lines = {}
     pattern = r"(finance|security|approvals) (\d) of (\d):?(.*?)(?=(?:finance|security) \d|\n|$)"
     for label, filled, required, rest in re.findall(pattern, status):
-        phrase = re.sub(r"[^.]* approved\.", "", rest).partition(".")[0]
+        phrase = re.sub(r"[^.]* approved(?: for \w+)?\.", "", rest).partition(".")[0]
         lines[label.replace("approvals", "")] = ((int(filled), int(required)), phrase)
     if lines:
         return lines
     # There is a line for each required user.
-    approval_count = len(re.findall(r" approved\.", status))
+    approval_count = len(re.findall(r" approved(?: for \w+)?\.", status))
     awaited = re.findall(r"waiting for ([^.\n]*)\.", status)
     return {"": ((approval_count, approval_count + len(awaited)), " and ".join(awaited))}

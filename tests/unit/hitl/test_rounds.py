@@ -205,7 +205,7 @@ def test_every_channel_promises_a_draft_on_the_same_condition(users, steps, fact
 def list_news(state, user):
     """Return the sentences with which a message asks a user."""
     description = describe_request(state.question, state, Circumstances(), NOW)
-    return describe_event(state, description, {"event": "asked"}, Respondent.from_value(user), str)[1]
+    return describe_event(state, description, {"event": "asked"}, Respondent.from_value(user), str, str)[1]
 
 
 def test_a_message_quotes_only_the_vote_that_started_the_round():

@@ -45,7 +45,7 @@ def test_slow_pattern_times_out(schema: dict[str, Any], value: Any, monkeypatch:
     over.set()
     other.join()
     assert took < 30
-    assert "Dag author" in reasons[-1]
+    assert "owner of this form" in reasons[-1]
     assert turned > 3
 
 
@@ -78,7 +78,7 @@ def test_patterns_follow_json_schema(schema: dict[str, Any], value: Any) -> None
         ({"type": ["number", "null"]}, "x", "'x' must be a number or empty"),
         ({"enum": ["a", 7]}, "b", "'b' is not one of a, 7"),
         ({"minLength": 3}, "ab", "'ab' must have at least 3 characters"),
-        ({"format": "date"}, "soon", "'soon' is not a valid date"),
+        ({"format": "date"}, "soon", "'soon' does not have the format date"),
     ],
 )
 def test_validation_messages_are_readable(schema: dict[str, Any], value: Any, said: str) -> None:

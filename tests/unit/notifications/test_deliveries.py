@@ -187,7 +187,7 @@ def test_an_unannounced_request_does_not_approve_itself(approval, action, is_rem
     approval.start(notifiers=Courier(down_until(FOREVER)), response_timeout=3 * MINUTE, **action)
     if is_removed:
         approval.deploy(response_timeout=3 * MINUTE, **action)
-    assert "the task fails" in describe_timeout(approval.state, approval.state.deadline)
+    assert "the request expires" in describe_timeout(approval.state, approval.state.deadline)
     approval.wait_until(FOREVER)
     assert approval.outcome.state == "failed"
     assert "Courier failed: ada (ConnectionError)" in str(approval.outcome.error)

@@ -570,10 +570,10 @@ def test_emails_describe_each_event(monkeypatch: pytest.MonkeyPatch) -> None:
         text, html = (one.get_body((kind,)).get_content() for kind in ("plain", "html"))
         is_open = not re.search("Cancelled|Withdrawn|Approved", one["Subject"])
         assert ("token=" in text, "token=" in html) == (is_open, is_open)
-        assert "Requested by zoe" in text
+        assert "requested by zoe" in text
         assert "Chairs  420" in text
         assert "<td>Chairs</td>" in html
-        assert "/prod/dags/d/runs/" in html
+        assert "/prod/dags/d/runs/" not in html
         assert "a-secret" not in text + html
     assert "4711" in asked.get_body(("plain",)).get_content()
     assert "mira commented: &lt;b&gt;Fine." in html
@@ -677,8 +677,8 @@ def test_email_names_the_partition(monkeypatch: pytest.MonkeyPatch) -> None:
     asked["dag_run"] = SimpleNamespace(partition_key="portugal\n<b>", start_date=NOW)
     smtp.RequestMail()(asked)
     assert sent[0]["Subject"].endswith("(portugal <b>)")
-    assert "Partition: portugal" in sent[0].get_body(("plain",)).get_content()
-    assert "&lt;b&gt;</strong>" in sent[0].get_body(("html",)).get_content()
+    assert "· portugal" in sent[0].get_body(("plain",)).get_content()
+    assert "&lt;b&gt;" in sent[0].get_body(("html",)).get_content()
 
 
 def test_email_names_logical_date_run_deadline_and_values(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -698,8 +698,8 @@ def test_email_names_logical_date_run_deadline_and_values(monkeypatch: pytest.Mo
     assert all("2025-03-04" in message["Subject"] for message in sent)
     for part in ("plain", "html"):
         shared, personal = (message.get_body((part,)).get_content() for message in sent)
-        assert "2026-01-01 13:00" in personal
-        assert "If there is no decision by then, the Dag run fails." in personal
+        assert "Jan 1, 2026, 13:00" in personal
+        assert "If there is no decision by then, the whole process fails." in personal
         assert ("1,234,567.8" in personal, "1,234,567.8" in shared, "hunter2" in personal) == (
             True,
             False,
@@ -720,7 +720,7 @@ def test_teams_gets_a_card_with_link_buttons(monkeypatch: pytest.MonkeyPatch, bo
     assert all(2 * len(one["body"]) < 28_000 for one in caught)
     assert "token=" not in str(channel)
     assert ["Do not forward" in str(card) for card in (channel, personal)] == [False, True]
-    assert "Requested by" in str(personal)
+    assert "requested by" in str(personal)
     assert {(one["type"], claim_of(one["url"]).user) for one in personal["actions"]} == {
         ("Action.OpenUrl", BOB)
     }

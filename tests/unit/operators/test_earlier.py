@@ -176,7 +176,7 @@ def test_recovered_delegate_vote_keeps_its_slot(driver: Driver) -> None:
     assert [vote["on_behalf_of"] for vote in again.handoff["votes"]] == [ADA]
     refused = driver.resume(gate, again, build_event("Approve", user=ADA))
     assert refused.state == SUSPENDED
-    assert "cleo for ada approved" in str(refused.handoff["refused"])
+    assert "cleo approved for ada" in str(refused.handoff["refused"])
 
 
 def test_recovered_answer_reaches_execute_complete(driver: Driver) -> None:

@@ -13,7 +13,7 @@ from tests.unit.operators.test_site_settings import ROOT, start
 from airflow_handoff._supervisor.serialization import dump_dag
 from airflow_handoff.hitl.guards import forecast
 from airflow_handoff.hitl.guards.graph import UnreadableDag, read_graph
-from airflow_handoff.hitl.presentation.next_steps import describe_forecasts
+from airflow_handoff.hitl.presentation.next_steps import Survivors, describe_forecast
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.operators.hitl import ApprovalPolicy, EscalationStep, Group
 
@@ -30,20 +30,20 @@ RULES = {
 }
 #: Handoff is not called for these, so it cannot add a dependency.
 UNSEEN_WAYS = ("mapped attribute", "mapped partial_kwargs")
-CONTINUES = "Approve continues with pay and wait."
+CONTINUES = "Runs: pay, wait."
 SENTENCES = [
-    ("ApprovalOperator", {"remind_after": HOUR}, f"{CONTINUES} Reject skips them."),
-    ("ApprovalOperator", {"on_reject": "continue"}, "Either answer continues with pay and wait."),
-    ("approval", {"fail_on_reject": True}, f"{CONTINUES} Reject fails this task."),
+    ("ApprovalOperator", {"remind_after": HOUR}, f"{CONTINUES} Skips: pay, wait."),
+    ("ApprovalOperator", {"on_reject": "continue"}, f"{CONTINUES} {CONTINUES}"),
+    ("approval", {"fail_on_reject": True}, f"{CONTINUES} Fails this task."),
     (
         "ApprovalOperator",
         {"policy": ApprovalPolicy(on_reject="fail")},
-        f"{CONTINUES} Reject fails this task.",
+        f"{CONTINUES} Fails this task.",
     ),
     (
         "HITLBranchOperator",
         {"options_mapping": {"pay": "wait"}},
-        "Afterwards, the run continues with the task wait",
+        "Runs: wait.",
     ),
 ]
 
@@ -60,8 +60,8 @@ def read_sentence(graph, state, dag_version_id):
     """Return the text of the page, without the condition that only a mapped task has."""
     question = forecast.classify_request(state, dag_version_id)
     forecasts = forecast.forecast_options(graph, graph.nodes["ask"], question, {})
-    parts = describe_forecasts(state, forecasts, shows_names=True) if forecasts else []
-    return "".join(part.text for part in parts).replace(" if the other upstream tasks allow it", "")
+    effects = (describe_forecast(effect, Survivors()) for effect in forecasts.values())
+    return " ".join(effects).replace("May run", "Runs")
 
 
 @pytest.mark.parametrize("name", ["ApprovalOperator", pytest.param("approval", marks=pytest.mark.full)])
@@ -91,7 +91,7 @@ def test_only_the_open_request_knows_a_templated_routing():
     ask = build_task(APPROVAL, "argument", {"on_reject": "{{ 'fail' }}"}, {})
     graph = read_dag_graph(ask)
     state = open_request(ask)
-    assert read_sentence(graph, state, state.routing_dag_version) == f"{CONTINUES} Reject fails this task."
+    assert read_sentence(graph, state, state.routing_dag_version) == f"{CONTINUES} Fails this task."
     assert read_sentence(graph, state, "a later version") == ""
 
 

@@ -23,15 +23,15 @@ class Formats:
     """A user's conventions for numbers and dates.
 
     :param locale: A Babel locale identifier, or ``None`` for the notation of JSON and ISO 8601.
-    :param pads_years: Whether the year 27 is written as 0027. Text that is part of a digest has 27.
+    :param is_stored: Whether the text may be part of a digest. A file then has its hash, and a year no zeros.
     """
 
     locale: str | None = None
     zone: tzinfo = UTC
-    pads_years: bool = True
+    is_stored: bool = False
 
 
-CANONICAL = Formats()
+CANONICAL = Formats(is_stored=True)
 
 
 class InvalidInput(ValueError):
@@ -48,6 +48,17 @@ def to_text(value: object) -> str:
     return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
 
 
+def format_file(value: object, formats: Formats) -> str | None:
+    """Return the name and the size of an uploaded file, or ``None`` for any other value."""
+    if not isinstance(value, dict):
+        return None
+    from airflow_handoff.hitl import uploads  # The CLI starts without Pydantic.
+
+    if not formats.is_stored and (upload := uploads.parse_upload(value)):
+        return f"{uploads.clean_name(upload.name)} ({upload.readable_size})"
+    return uploads.format_upload(value)
+
+
 @dataclass(frozen=True)
 class FieldType:
     """Any JSON value. Subclasses override the underscore methods, which may raise ``ValueError``.
@@ -62,7 +73,7 @@ class FieldType:
 
     #: The kind of control that edits the value on a page.
     control: ClassVar[str] = "json"
-    noun: ClassVar[str] = "valid JSON"
+    noun: ClassVar[str] = "JSON"
     example_value: ClassVar[Any] = {"key": "value"}
     #: Whether :meth:`find_errors` checks the type, because JSON Schema validation may not.
     checks_type: ClassVar[bool] = False
@@ -94,11 +105,8 @@ class FieldType:
 
     def format_for_display(self, value: Any, formats: Formats) -> str:
         """Format *value* for reading."""
-        if isinstance(value, dict):  # Results and the audit log have files without their schema.
-            from airflow_handoff.hitl.uploads import format_upload  # The CLI starts without Pydantic.
-
-            if label := format_upload(value):
-                return label
+        if label := format_file(value, formats):  # Results and the audit log have files without a schema.
+            return label
         try:
             if value in (None, "", []):
                 return EMPTY
@@ -123,7 +131,11 @@ class FieldType:
         except InvalidInput:
             raise
         except (ValueError, OverflowError, RecursionError):
-            raise InvalidInput(f"Enter {self.noun}, for example {self.format_example(formats)}") from None
+            raise InvalidInput(f"Enter {self.describe_input(formats)}") from None
+
+    def describe_input(self, formats: Formats) -> str:
+        """Say what to enter."""
+        return f"{self.noun}, for example {self.format_example(formats)}"
 
     def are_equal(self, left: Any, right: Any) -> bool:
         """Return whether two values are equal in meaning, such as one instant in two time zones."""

@@ -152,6 +152,19 @@ class Number(FieldType):
             return ""
         return f"{' and '.join(bounds).capitalize()}."
 
+    def describe_input(self, formats: Formats) -> str:
+        """Give the limits instead of an example that they might exclude."""
+        if {"minimum", "maximum"} <= self.schema.keys():
+            low, high = (
+                self.format_for_display(self.schema[name], formats) for name in ("minimum", "maximum")
+            )
+            return f"{self.noun} from {low} to {high}"
+        if limits := self.format_hint(formats):
+            return f"{self.noun} that is {limits[0].lower()}{limits[1:-1]}"
+        if self.schema.keys() & {"multipleOf", "maxDigits", "maxWholeDigits"} or self.max_places == 1:
+            return self.noun
+        return super().describe_input(formats)
+
     def normalize(self, value: Any) -> Any:
         """Convert a numeric string, which a field without a schema lets through, to a number."""
         return self._dump(to_decimal(value)) if isinstance(value, str) else value

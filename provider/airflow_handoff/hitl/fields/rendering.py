@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, NamedTuple
 
-from airflow_handoff.hitl.fields.base import EMPTY, Choice, FieldType, Formats
+from airflow_handoff.hitl.fields.base import EMPTY, Choice, FieldType, Formats, format_file
 from airflow_handoff.hitl.fields.containers import ListType, Record
 from airflow_handoff.hitl.fields.numbers import Number
 from airflow_handoff.hitl.fields.schema import resolve_schema_type
@@ -312,7 +312,7 @@ def _format_scalar(part: _Part, formats: Formats) -> str:
     value = part.value
     if value is None:
         return EMPTY
-    if label := format_upload(value):
+    if label := format_file(value, formats):
         return reveal_invisible(label)
     if (formatted := _format_by_type(part, formats)) is not None:
         return formatted

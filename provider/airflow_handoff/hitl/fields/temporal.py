@@ -57,7 +57,9 @@ def format_day(day: date, formats: Formats) -> str:
         return day.isoformat()
     from babel.dates import format_date
 
-    return format_date(day, _find_date_pattern(formats.locale, pads_years=formats.pads_years), formats.locale)
+    return format_date(
+        day, _find_date_pattern(formats.locale, pads_years=not formats.is_stored), formats.locale
+    )
 
 
 def _require_whole_year(year: int, field_type: FieldType) -> None:

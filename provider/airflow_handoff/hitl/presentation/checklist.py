@@ -268,6 +268,20 @@ def summarize_checklist(checklist: Checklist, format_name: NameFormatter = str) 
     return text
 
 
+def name_awaited_groups(checklist: Checklist, format_name: NameFormatter) -> str:
+    """Return ``Waiting for otto (Security)``, or an empty string if that would not say all."""
+    phrases = []
+    for line in checklist.lines:
+        if not line.missing:
+            continue
+        names = _list_awaited(line, format_name, _MAX_SHORT_NAMES)
+        if not names or line.movable or checklist.rejections:
+            return ""
+        count = f"{line.missing} of " if 1 < line.missing < len(line.awaited) else ""
+        phrases.append(f"{count}{names} ({_label_line(line)})")
+    return f"Waiting for {', and '.join(phrases)}" if phrases else ""
+
+
 def _summarize_pool(line: Line, format_name: NameFormatter) -> str:
     names = _list_awaited(line, format_name, _MAX_SHORT_NAMES)
     if line.required == 1:
@@ -381,7 +395,7 @@ def _describe_line(checklist: Checklist, line: Line, format_name: NameFormatter)
     elif line.missing and checklist.is_restricted:
         sentences.append("No assignee can give the remaining approvals now.")
     elif line.missing:
-        sentences.append("Any user with permission on the Dag can approve.")
+        sentences.append("Anyone with permission can approve.")
     sentences += _describe_movable_approvals(line, format_name)
     if substitutes := _list_names(line.substitutes, format_name):
         sentences.append(capitalize_you(f"{_join_names(substitutes, 'or', _MAX_NAMES)} can also approve."))
@@ -403,13 +417,8 @@ def _describe_rejections(checklist: Checklist, format_name: NameFormatter) -> st
 
 def describe_votes(votes: Sequence[Vote], format_name: NameFormatter = str, verb: str = "approved") -> str:
     """Return a sentence for votes that agree, such as ``bob and carl (for ada) approved.``"""
-    if (
-        len(votes) == 1
-        and (voter := votes[0].respondent)
-        and (delegator := votes[0].represented)
-        and format_name(voter.name) == YOU
-    ):
-        return capitalize_you(f"{YOU} {verb} for {format_name(delegator.name)}.")
+    if len(votes) == 1 and (voter := votes[0].respondent) and (delegator := votes[0].represented):
+        return capitalize_you(f"{format_name(voter.name)} {verb} for {format_name(delegator.name)}.")
     names = join_with_and([name_voter(vote, format_name, in_list=len(votes) > 1) for vote in votes])
     return capitalize_you(f"{names} {verb}.")
 

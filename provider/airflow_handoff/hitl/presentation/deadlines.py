@@ -11,11 +11,11 @@ from airflow_handoff.hitl.timeouts import TimeoutObstacle, find_timeout_action, 
 from airflow_handoff.hitl.validation import Accepted, validate_defaults
 
 _EFFECT_BY_OBSTACLE = {
-    "objection": "the task fails, because an earlier answer was not counted",
-    "rejected_before": "the task fails, because the same request was rejected before",
-    "corrected_before": "the task fails, because the same request was corrected before",
-    "rejected_draft": "the task fails, because the same draft was rejected in an earlier round",
-    "unannounced": "the task fails, because no user could be notified",
+    "objection": "the request expires, because an earlier answer was not saved",
+    "rejected_before": "the request expires, because the same request was rejected before",
+    "corrected_before": "the request expires, because the same request was corrected before",
+    "rejected_draft": "the request expires, because the same draft was rejected in an earlier round",
+    "unannounced": "the request expires, because no user could be notified",
 }
 
 
@@ -34,7 +34,7 @@ def describe_timeout(
     if deadline is None or state.callback is not None:
         return ""
     if deadline != state.deadline:
-        return _format_sentence("the Dag run fails")
+        return _format_sentence("the whole process fails")
     if obstacle := find_timeout_obstacle(state, has_objection=has_objection, before_clear=before_clear):
         return _format_sentence(_EFFECT_BY_OBSTACLE[obstacle])
     action = find_timeout_action(state)
@@ -42,7 +42,9 @@ def describe_timeout(
         is_valid = action.options and isinstance(validate_defaults(state), Accepted)
         return describe_timeout_defaults(action.options if is_valid else None)
     if action.state:
-        return _format_sentence("the task is skipped" if action.state == "skipped" else "the task fails")
+        return _format_sentence(
+            "this step is skipped" if action.state == "skipped" else "the request expires"
+        )
     return _format_sentence(f"the request is {'approved automatically' if action.approves else 'rejected'}")
 
 

@@ -23,6 +23,7 @@ from airflow_handoff.hitl.presentation.checklist import (
     build_checklist,
     capitalize_you,
     list_checklist_items,
+    name_awaited_groups,
     summarize_checklist,
 )
 from airflow_handoff.hitl.presentation.corrections import CorrectedFields, list_corrected_fields
@@ -122,6 +123,13 @@ class Description:
             return Status("pending", "Waiting for a callback", "Pending")
         return Status("pending", summarize_checklist(self.checklist, format_name), "Pending")
 
+    def describe_waiting(self, format_name: NameFormatter) -> Status:
+        """Like :meth:`describe_status`, but name only the groups that must still answer."""
+        status = self.describe_status(format_name)
+        if self.checklist is None or not self.checklist.has_groups:
+            return status
+        return status._replace(text=name_awaited_groups(self.checklist, format_name) or status.text)
+
     def list_checklist_items(self, format_name: NameFormatter = str) -> list[Item]:
         """Return the long form of the checklist, or nothing if the status says as much."""
         if self.checklist is None or self.checklist.is_single_answer:
@@ -194,9 +202,9 @@ class Description:
         if not all(map(reader.is_same_as, self.turned_away)):
             return "has a user who tried to answer"
         if self.circumstances.has_blocked_work:
-            return "has later tasks that cannot run"
+            return "has later steps that cannot happen"
         if self.circumstances.has_earlier_values:
-            return "depends on values that were entered earlier in its run"
+            return "depends on values that were entered earlier"
         return ""
 
     @functools.cached_property  # It may render the body.

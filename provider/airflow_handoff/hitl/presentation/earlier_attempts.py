@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 EARLIER_ATTEMPTS = "handoff_earlier_attempts"
 _MAX_SUBJECT_CHARS = 200
 #: It does not claim that nothing has happened, because a subclass may have acted on the answer.
-_OUTDATED_ANSWER = "The task failed after the last answer, so that answer does not apply."
+_OUTDATED_ANSWER = "Processing failed after the last answer, so that answer does not apply."
 
 
 class EarlierDecision(NamedTuple):
@@ -123,7 +123,7 @@ class EarlierAttempts(NamedTuple):
     def find_review_reason(self) -> str:
         """Return why the request needs individual review, or an empty string."""
         if any(REJECT in event.answer.chosen_options for event in self.objections):
-            return "has a rejection that was not counted"
+            return "has a rejection that no longer applies"
         if self.decision and REJECT in self.decision.ending.options:
             return "was rejected before"
         if self.decision and self.decision.is_corrected:
@@ -188,7 +188,7 @@ def describe_uncounted_answers(objections: Sequence[PastEvent], format_name: Nam
         if event.is_correction and REJECT not in event.answer.chosen_options:
             choice += " with changes"
         sentences.append(
-            capitalize_you(f"{user} {choice} before the task was retried, but that was not counted.")
+            capitalize_you(f"{user} {choice} before this was restarted, but that no longer applies.")
         )
     return list(dict.fromkeys(sentences))
 
@@ -208,8 +208,7 @@ def _describe_outcome(ending: Ending) -> str:
 
 def _format_day(decision: EarlierDecision, zone: tzinfo) -> str:
     day = decision.decided_at.astimezone(zone)
-    text = f"{day:%b} {day.day}"
-    return text if day.year == datetime.now(zone).year else f"{text}, {day.year}"
+    return f"{day:%b} {day.day}, {day.year}"
 
 
 def _describe_changes(decision: EarlierDecision) -> str:

@@ -15,6 +15,8 @@ from airflow_handoff.hitl.fields import Formats, rendering, resolve_schema_type
 from airflow_handoff.hitl.fields.base import dump_sorted_json
 from airflow_handoff.hitl.presentation.text import escape_markdown, reveal_invisible, truncate_at_word
 from airflow_handoff.hitl.presentation.text_changes import select_long_texts, summarize_changes
+from airflow_handoff.hitl.tables.correction import find_replacement
+from airflow_handoff.hitl.uploads import Upload, parse_upload
 
 #: The attachment that has all of ``before``.
 BEFORE_FILE_NAME = "before-fields.json"
@@ -84,6 +86,7 @@ class FieldChange(NamedTuple):
     """The text of a difference.
 
     :param texts: The old and the new text of a long value, of which only the changed passages are shown.
+    :param files: The old and the new file, if one has replaced the other.
     """
 
     label: str
@@ -91,6 +94,7 @@ class FieldChange(NamedTuple):
     before: str
     after: str
     texts: tuple[str, str] | None = None
+    files: Sequence[Upload] = ()
 
 
 def find_field_differences(
@@ -163,11 +167,14 @@ def format_difference(difference: FieldDifference, formats: Formats) -> FieldCha
         return FieldChange(label, action, before=before, after="")
     if before == after:
         after += CHANGED_SUFFIX
+    if files := find_replacement(difference.before, difference.after):
+        return FieldChange(label, action, before, after, files=files)
     return FieldChange(label, action, before, after, select_long_texts(difference.before, difference.after))
 
 
 def _format_value(value: object, value_format: str | None, formats: Formats) -> str:
-    if value and isinstance(value, list | dict):
+    is_labeled_file = not formats.is_stored and parse_upload(value) is not None
+    if value and isinstance(value, list | dict) and not is_labeled_file:
         return reveal_invisible(dump_sorted_json(value))
     schema = {"type": "string", "format": value_format} if value_format else {}
     return rendering.format_cell(resolve_schema_type(schema), value, formats)

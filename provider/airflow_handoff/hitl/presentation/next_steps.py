@@ -1,28 +1,18 @@
-"""Summarize the effect of each option of a request on its Dag run."""
+"""Say what happens after a request: in one line for approvers, and option by option for engineers."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from airflow_handoff._utils.text import format_count_with_noun, shorten_text
+from airflow_handoff._utils.text import abbreviate_names, format_count_with_noun
+from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.guards.forecast import Forecast
-from airflow_handoff.hitl.policy import needed_approvals
-from airflow_handoff.hitl.question import APPROVE
+from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.state import RequestState
 
-MAX_NAMED_TASKS = 3
-_MAX_DESCRIBED_OPTIONS = 3
-_CONDITION = " if the other upstream tasks allow it"
-
-
-class Part(NamedTuple):
-    """A piece of a sentence, which pages format as code if it is a task ID."""
-
-    text: str
-    is_task: bool = False
-    #: The tasks that the text only counts.
-    omitted: Sequence[str] = ()
+_MAX_NAMED_STEPS = 2
+_MAX_LISTED_TASKS = 50
 
 
 class Survivors(NamedTuple):
@@ -32,140 +22,68 @@ class Survivors(NamedTuple):
     possible: tuple[str, ...] = ()
 
 
-def describe_forecasts(
+def describe_consequence(
     state: RequestState,
     forecasts: Mapping[str, Forecast],
-    unaffected: Sequence[str] = (),
-    survivors: Mapping[str, Survivors] | None = None,
-    *,
-    shows_names: bool,
-) -> list[Part]:
-    """Return a sentence for each option that has an effect, or one for all if that says as much.
+    unaffected: Sequence[str],
+    survivors: Mapping[str, Survivors],
+    step_names: Mapping[str, str] | None,
+) -> str:
+    """Return the line above the buttons, or an empty string unless the effect is simple and certain.
 
     :param unaffected: The downstream tasks that run after every answer.
-    :param survivors: The later tasks that each option does not stop.
-    :param shows_names: Whether the user may know the task IDs. Otherwise the tasks are only counted.
+    :param step_names: The name of each task, or ``None`` if the user may only know their number.
     """
-    options = state.question.options
-    is_complete = len(forecasts) == len(options)
-    if is_complete and len(set(forecasts.values())) == 1:
-        subject = "Either answer" if state.kind == "approval" else "Afterwards, the run"
-        if _needs_several_votes(state):
-            subject = "Once this is decided, the run"
-        return _build_sentence(
-            subject, forecasts[options[0]], shows_names, says_task=state.kind != "approval"
-        )[:-1]
-    parts = _describe_options(state, forecasts, survivors or {}, shows_names)
-    if unaffected:
-        verb = "runs" if len(unaffected) == 1 else "run"
-        ending = "either way" if len(options) == 2 else "whatever you choose"
-        parts += [*_list_tasks(unaffected, shows_names), Part(f" {verb} {ending}."), Part(" ")]
-    return parts[:-1]
 
+    def name_steps(task_ids: Sequence[str]) -> str:
+        if step_names is None:
+            return format_count_with_noun(len(task_ids), "step")
+        names = [f"“{step_names[task_id]}”" for task_id in task_ids[:_MAX_NAMED_STEPS]]
+        if omitted := task_ids[_MAX_NAMED_STEPS:]:
+            names.append(f"{len(omitted):,} more")
+        return join_with_and(names)
 
-def _describe_options(
-    state: RequestState,
-    forecasts: Mapping[str, Forecast],
-    survivors: Mapping[str, Survivors],
-    shows_names: bool,
-) -> list[Part]:
-    """Return the sentences for options with different effects, each followed by a space."""
-    options = state.question.options
-    is_complete = len(forecasts) == len(options)
-    is_self_evident = all(forecast.continued == (option,) for option, forecast in forecasts.items())
-    has_many_choices = state.question.multiple or len(options) > _MAX_DESCRIBED_OPTIONS
-    if state.kind == "branch" and (is_self_evident or has_many_choices):
-        noun = "task" if is_self_evident else "branch"
-        return _describe_any_branch(forecasts.values(), noun) if is_complete else []
-    parts: list[Part] = []
-    last_named: Sequence[str] = ()
-    for option, forecast in forecasts.items():
-        sentence = _build_sentence(_name_option(state, option), forecast, shows_names, last_named)
-        if sentence:  # The clause comes before the period and the space.
-            sentence[-2:-2] = _describe_survivors(survivors.get(option, Survivors()), shows_names)
-        parts += sentence
-        last_named = () if forecast.skipped else forecast.continued
-    return parts
-
-
-def _describe_survivors(survivors: Survivors, shows_names: bool) -> list[Part]:
-    parts: list[Part] = []
-    if survivors.certain:
-        verb = "runs" if len(survivors.certain) == 1 else "run"
-        parts += [Part(", but "), *_list_tasks(survivors.certain, shows_names), Part(f" still {verb}")]
-    if survivors.possible:
-        conjunction = ", and " if parts else ", but "
-        parts += [Part(conjunction), *_list_tasks(survivors.possible, shows_names), Part(" may still run")]
-    return parts
-
-
-def _describe_any_branch(forecasts: Collection[Forecast], noun: str) -> list[Part]:
-    if not all(forecast.continued and forecast.skipped for forecast in forecasts):
-        return []
-    condition = _CONDITION if any(forecast.is_conditional for forecast in forecasts) else ""
-    return [
-        Part(f"The run continues with the {noun} that you choose{condition}, and skips the others."),
-        Part(" "),
+    if state.kind == "branch" and unaffected:
+        return f"Whatever you choose, this continues with {name_steps(unaffected)}."
+    if state.kind != "approval" or not {APPROVE, REJECT} <= forecasts.keys():
+        return ""
+    approval, rejection = forecasts[APPROVE], forecasts[REJECT]
+    certain, possible = survivors.get(REJECT, Survivors())
+    if rejection.is_summarized:  # Several answers decide together.
+        return ""
+    shared_steps = [task_id for task_id in rejection.continued if task_id in approval.continued]
+    if rejection.is_conditional:
+        possible = (*shared_steps, *possible)
+        shared_steps = []
+    certain = tuple(dict.fromkeys([*shared_steps, *certain, *unaffected]))
+    possible = tuple(task_id for task_id in possible if task_id not in certain)
+    clauses = [
+        f"{verb} with {name_steps(task_ids)}"
+        for verb, task_ids in (("continues", certain), ("may continue", possible))
+        if task_ids
     ]
+    if clauses:
+        return f"Even if rejected, this {', and '.join(clauses)}."
+    stops = not rejection.continued and (rejection.fails or set(approval.continued) <= set(rejection.skipped))
+    if not (stops and approval.continued) or approval.is_summarized or state.rounds_left:
+        return ""
+    has_many_steps = step_names is not None and len(approval.continued) > _MAX_NAMED_STEPS
+    steps = "the next steps" if has_many_steps else name_steps(approval.continued)
+    verb = "can continue" if approval.is_conditional else "continues"
+    return f"If approved, this {verb} with {steps}. If rejected, it stops."
 
 
-def _needs_several_votes(state: RequestState) -> bool:
-    rules = state.policy
-    if state.kind != "approval" or rules is None:
-        return False
-    return needed_approvals(rules) > 1 or rules.required_rejections > 1
-
-
-def _name_option(state: RequestState, option: str) -> str:
-    if state.kind != "approval":
-        return f"“{shorten_text(option, 40)}”"
-    if _needs_several_votes(state):
-        return f"If this is {'approved' if option == APPROVE else 'rejected'}, the run"
-    return option
-
-
-def _build_sentence(
-    subject: str,
-    forecast: Forecast,
-    shows_names: bool,
-    last_named: Sequence[str] = (),
-    *,
-    says_task: bool = False,
-) -> list[Part]:
-    """Return a sentence followed by a space, or nothing if the option has no known effect.
-
-    :param last_named: The tasks that a pronoun would refer to.
-    :param says_task: Whether to add the word "task", so that an ID such as ``approve`` is not read as a verb.
-    """
-    parts: list[Part] = []
-    if forecast.fails:
-        parts = [Part(" fails this task")]
-    if forecast.continued:
-        verb = "goes to" if forecast.is_summarized else "continues with"
-        if says_task and shows_names:
-            verb += " the task" if len(forecast.continued) == 1 else " the tasks"
-        parts += [
-            Part(f", and {verb} " if parts else f" {verb} "),
-            *_list_tasks(forecast.continued, shows_names),
-        ]
-        if forecast.is_summarized:
-            parts.append(Part(", where the answers are counted to decide what runs"))
-        elif forecast.is_conditional:
-            parts.append(Part(_CONDITION))
-    if forecast.skipped and not parts and forecast.skipped == last_named:
-        parts = [Part(" skips it" if len(last_named) == 1 else " skips them")]
-    elif forecast.skipped:
-        parts += [Part(", and skips " if parts else " skips "), *_list_tasks(forecast.skipped, shows_names)]
-    return [Part(subject), *parts, Part("."), Part(" ")] if parts else []
-
-
-def _list_tasks(task_ids: Sequence[str], shows_names: bool) -> list[Part]:
-    if not shows_names:
-        return [Part(format_count_with_noun(len(task_ids), "task"))]
-    items = [Part(task_id, is_task=True) for task_id in task_ids[:MAX_NAMED_TASKS]]
-    if len(task_ids) > MAX_NAMED_TASKS:
-        items.append(Part(f"{len(task_ids) - MAX_NAMED_TASKS:,} more", omitted=task_ids[MAX_NAMED_TASKS:]))
-    parts = [items[0]]
-    for number, item in enumerate(items[1:], 2):
-        parts += [Part(" and " if number == len(items) else ", "), item]
-    return parts
+def describe_forecast(forecast: Forecast, survivors: Survivors) -> str:
+    """List the effect of one option on the tasks."""
+    verb = "May run" if forecast.is_conditional else "Runs"
+    groups = {
+        "Counted by" if forecast.is_summarized else verb: forecast.continued,
+        "Skips": forecast.skipped,
+        "Still runs": survivors.certain,
+        "May still run": survivors.possible,
+    }
+    sentences = ["Fails this task."] if forecast.fails else []
+    sentences += [
+        f"{label}: {abbreviate_names(ids, _MAX_LISTED_TASKS)}." for label, ids in groups.items() if ids
+    ]
+    return " ".join(sentences)

@@ -22,7 +22,7 @@ from airflow_handoff.hitl.question import MAX_INPUT_BYTES, to_field_name
 from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
 
 #: For readers whose locale is unknown.
-ENGLISH = Formats("en", pads_years=False)
+ENGLISH = Formats("en", is_stored=True)
 TOO_LARGE_NOTICE = (
     f"**The result is not shown, because it has more than {MAX_CHARS:,} characters.** Review it in the "
     "task's XCom `handoff_result` before you approve."

@@ -85,7 +85,7 @@ def describe_passed_edits(state: RequestState) -> str:
         return (
             f"Your edits are not passed on, because your request alone does not start a new round. {advice}"
         )
-    sentence = "A request for changes passes on your comment and your valid edits of fields."
+    sentence = "A request for changes passes on your comment and your edits of fields that have no error."
     if state.table:
         return f"{sentence} Your edits of the table are not passed on. {advice}"
     return sentence

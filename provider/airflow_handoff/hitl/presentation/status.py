@@ -23,30 +23,30 @@ _OPTIONS_BY_OUTCOME = {
 CHOICE_OUTCOMES = ("answered", "branched", "answered_by_rule")
 #: The label and the sentence of each ending that needs no further facts.
 _FIXED_TEXTS = {
-    "superseded": ("Superseded", "This request was cancelled because a newer run was approved."),
-    "refused": ("Refused", "This request is no longer open because it received too many invalid answers."),
-    "run_timed_out": ("Run timed out", "This request is no longer open because its Dag run timed out."),
-    "cleared": ("Not open", "This request is not open. Its task was cleared or retried and will ask again."),
+    "superseded": ("Superseded", "This request was cancelled because a newer one was approved."),
+    "refused": ("Refused", "This request is no longer open because too many answers were not accepted."),
+    "run_timed_out": ("Process timed out", "This request is no longer open because its process timed out."),
+    "cleared": ("Not open", "This request is not open. It was restarted, and will be asked again."),
     "retrying": (
         "Not open",
-        "This request is not open. Its task has failed, and continues it when it is retried.",
+        "This request is not open. It was interrupted, and will continue.",
     ),
     "revising": ("Changes requested", "Changes were requested. The next draft is being prepared."),
-    "revision_failed": ("Task failed", "Changes were requested, but the task failed before the next draft."),
-    "not_created": ("Not open", "This task has not created a request yet."),
-    "failed_unasked": ("Not asked", "This task failed before asking."),
-    "finished_unasked": ("Not asked", "This task finished without asking."),
-    "task_failed": ("Task failed", "This request is no longer open: its task has failed."),
+    "revision_failed": ("Failed", "Changes were requested, but the next draft could not be prepared."),
+    "not_created": ("Not open", "This request has not been asked yet."),
+    "failed_unasked": ("Not asked", "This step failed before asking."),
+    "finished_unasked": ("Not asked", "This step finished without asking."),
+    "task_failed": ("Failed", "This request is no longer open: its step has failed."),
     "task_success": (
         "Marked as successful",
-        "This request is no longer open: its task was marked a success.",
+        "This request is no longer open: its step was marked a success.",
     ),
-    "task_skipped": ("Task skipped", "This request is no longer open: its task was skipped."),
+    "task_skipped": ("Skipped", "This request is no longer open: its step was skipped."),
     "task_upstream_failed": (
-        "Upstream failed",
-        "This request is no longer open: an upstream task has failed.",
+        "Earlier step failed",
+        "This request is no longer open: an earlier step has failed.",
     ),
-    "task_removed": ("Task removed", "This request is no longer open: its task was removed."),
+    "task_removed": ("Removed", "This request is no longer open: its step was removed."),
     "unreadable": ("Closed, but its record cannot be read", "This request's record cannot be read."),
     "unrecorded": ("Closed without a recorded outcome", "This request has no recorded outcome."),
 }
@@ -195,7 +195,7 @@ def _describe_decision(ending: Ending, format_name: NameFormatter) -> Status:
     elif deciders:
         text = f"{kind.capitalize()} by {deciders}"
     elif kind == "rejected" and ending.replies:
-        text = "Rejected because the quorum was not reached"
+        text = "Rejected because too few approved"
     else:
         text = kind.capitalize()
     if kind == "answered" and ending.options:
@@ -212,7 +212,7 @@ def name_deciders(ending: Ending, format_name: NameFormatter = str) -> str:
     return join_with_and([reply.format_user(format_name, in_list=in_list) for reply in agreeing_replies])
 
 
-def summarize_ending(ending: Ending) -> str:
+def summarize_ending(ending: Ending, format_name: NameFormatter = str) -> str:
     """Return a phrase for the note of a run, such as ``approved by ada and bob`` or ``publish by ada``."""
     decision = ending.outcome.removeprefix("auto_").removesuffix("_by_rule").replace("_", " ")
     if decision in ("answered", "branched") and ending.options:
@@ -221,8 +221,8 @@ def summarize_ending(ending: Ending) -> str:
         return f"{decision} by rule"
     if ending.timedout and ending.options:
         return f"{decision} by default"
-    if names := ending.by or name_deciders(ending):
+    if names := format_name(ending.by) if ending.by else name_deciders(ending, format_name):
         return f"{decision} by {names}"
     if decision == "rejected" and ending.replies:
-        return "rejected because the quorum was not reached"
+        return "rejected because too few approved"
     return decision

@@ -107,6 +107,11 @@ def humanize_name(name: str) -> str:
     return capitalize_first(words)
 
 
+def humanize_id(identifier: str) -> str:
+    """Convert a Dag or task ID to words: ``billing.pay-supplier`` becomes ``Billing pay supplier``."""
+    return humanize_name(re.sub(r"_+|(?<!\d)[-.]|[-.](?!\d)", "_", identifier))
+
+
 def describe_run_trigger(name: str | None, run_type: str | None) -> str:
     """Describe the user or event that triggered a Dag run."""
     if name:

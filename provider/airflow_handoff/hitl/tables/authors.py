@@ -188,7 +188,11 @@ def _index_by_identity(corrections: Iterable[Correction]) -> dict[Hashable, Corr
 
 
 def describe_corrections(
-    state: RequestState, formats: Formats = CANONICAL, redact: Redact = dict, hidden: Collection[str] = ()
+    state: RequestState,
+    formats: Formats = CANONICAL,
+    redact: Redact = dict,
+    hidden: Collection[str] = (),
+    format_name: Callable[[str], str] = str,
 ) -> tuple[str, ...]:
     """Describe this round's corrections for a message.
 
@@ -198,37 +202,37 @@ def describe_corrections(
     # The table's summary lists all its changes, so only those of the last correction are attributed here.
     lines = []
     if votes and state.table and not hidden:
-        lines = _describe_row_corrections(votes[-1])
+        lines = _describe_row_corrections(votes[-1], format_name)
     if lines and len(votes) == 1:  # The summary has no other changes.
-        lines = [f"{name_voter(votes[0])} changed the table."]
+        lines = [f"{name_voter(votes[0], format_name)} changed the table."]
     for vote in votes:
         if not vote.changed.keys().isdisjoint(hidden):
-            author = _format_author(Correction("changed", field="").attribute_to(vote))
+            author = _format_author(Correction("changed", field="").attribute_to(vote), format_name)
             lines.append(f"{author} changed the result.")
     lines += [
-        f"{_format_author(change)} changed {change.format_change(formats).format_summary()}"
+        f"{_format_author(change, format_name)} changed {change.format_change(formats).format_summary()}"
         for change in list_form_corrections(state, redact, hidden)
     ]
     return tuple(dict.fromkeys(lines))
 
 
-def name_corrections(state: RequestState) -> tuple[str, ...]:
+def name_corrections(state: RequestState, format_name: Callable[[str], str]) -> tuple[str, ...]:
     """Name the author and the fields or rows of each correction in this round, without their values."""
     votes = [vote for vote in list_current_votes(state) if vote.changed]
-    lines = _describe_row_corrections(votes[-1]) if votes and state.table else []
+    lines = _describe_row_corrections(votes[-1], format_name) if votes and state.table else []
     form_type = correction.build_form_type(state.question.form)
     for vote in votes:
-        author = _format_author(Correction("changed", field="").attribute_to(vote))
+        author = _format_author(Correction("changed", field="").attribute_to(vote), format_name)
         names = [name for name in vote.changed if not (state.table and name in PATCH_FIELDS)]
         lines += [f"{author} changed {form_type.get_member_type(name).format_label(name)}." for name in names]
     return tuple(dict.fromkeys(lines))
 
 
-def _describe_row_corrections(vote: Vote) -> list[str]:
+def _describe_row_corrections(vote: Vote, format_name: Callable[[str], str]) -> list[str]:
     columns_by_row: dict[tuple[str, str, str], list[str]] = {}
     for change in correction.list_patch_corrections(vote):
         verb: str = "corrected" if change.action == "changed" else change.action
-        columns = columns_by_row.setdefault((_format_author(change), verb, change.key), [])
+        columns = columns_by_row.setdefault((_format_author(change, format_name), verb, change.key), [])
         if change.column:
             columns.append(change.column)
     lines = []
@@ -240,5 +244,6 @@ def _describe_row_corrections(vote: Vote) -> list[str]:
     return lines
 
 
-def _format_author(change: Correction) -> str:
-    return format_actor(change.by, change.on_behalf_of)
+def _format_author(change: Correction, format_name: Callable[[str], str]) -> str:
+    delegator = format_name(change.on_behalf_of) if change.on_behalf_of else None
+    return format_actor(format_name(change.by) if change.by else None, delegator)

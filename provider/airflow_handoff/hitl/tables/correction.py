@@ -16,6 +16,7 @@ from airflow_handoff.hitl.fields.schema import resolve_field_type, resolve_schem
 from airflow_handoff.hitl.presentation.text import reveal_invisible, truncate_at_word
 from airflow_handoff.hitl.presentation.text_changes import select_long_texts, summarize_changes
 from airflow_handoff.hitl.question import FormField, Vote, drop_comment
+from airflow_handoff.hitl.uploads import Upload, parse_upload
 
 Form = Mapping[str, FormField]
 #: Masks the secrets in some form values.
@@ -32,6 +33,7 @@ class CorrectionText(NamedTuple):
     :param path: The key of a table's row, or the location of the value in the form.
     :param texts: The old and the new text of a long value, of which only the changed passages are shown.
     :param row_key: The key with which *label* starts, if the row has one.
+    :param files: The old and the new file, if one has replaced the other.
     """
 
     label: str
@@ -40,6 +42,7 @@ class CorrectionText(NamedTuple):
     path: Path = ()
     texts: tuple[str, str] | None = None
     row_key: str | None = None
+    files: Sequence[Upload] = ()
 
     def format_summary(self) -> str:
         """Like ``str()``, but quote only the changed passages of a long value."""
@@ -125,7 +128,10 @@ class Correction:
                 before = self._format_value(self.before, formats)
                 after = self._format_value(self.after, formats)
                 texts = select_compared_texts(self.kind, self.before, self.after)
-                return CorrectionText(self.label, before, after, self.path, texts, row_key)
+                files = find_replacement(self.before, self.after)
+                return CorrectionText(
+                    self.label, before, after, self.path, None if files else texts, row_key, files
+                )
         return CorrectionText(self.label, before="", after=text, path=self.path, row_key=row_key)
 
     def _format_value(self, value: Any, formats: Formats) -> str:
@@ -133,6 +139,12 @@ class Correction:
             return rendering.format_cell(self.kind, value, formats)
         text = self.kind.format_for_display(value, formats)
         return reveal_invisible(text, block=True) if text == value else text
+
+
+def find_replacement(old: object, new: object) -> list[Upload]:
+    """Return both files if two values are different files, and otherwise nothing."""
+    files = [file for file in map(parse_upload, (old, new)) if file]
+    return files if len(set(files)) == 2 else []
 
 
 def select_compared_texts(kind: FieldType, old: object, new: object) -> tuple[str, str] | None:

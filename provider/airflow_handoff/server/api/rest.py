@@ -405,6 +405,7 @@ def delegate(user: User, body: models.NewDelegation) -> models.DelegationMade:
         delegation=_to_api_delegation(delegation),
         open_requests=len(reach.answerable),
         limits=list(reach.limits),
+        replaced=[_to_api_delegation(grant) for grant in reach.replaced],
         checked=is_verified,
     )
 

@@ -41,6 +41,7 @@ from airflow_handoff.server.services.tasks import (
     turned_away,
 )
 from airflow_handoff.server.services.users import identity, respondents
+from airflow_handoff.server.services.users.display_names import DisplayNames
 
 log = logging.getLogger(__name__)
 #: By default, nginx refuses a request of more than 1 MB.
@@ -100,6 +101,7 @@ _CALLS_WITH_ARGUMENT: dict[str, Callable[[RequestRecord, str], Any]] = {
     Call.EMAIL_ADDRESSES: lambda _, argument: [
         [name, account.email] for name, account in accounts.find_accounts(decode_json(argument)).items()
     ],
+    Call.DISPLAY_NAMES: lambda _, argument: DisplayNames().list_pairs(decode_json(argument)),
     Call.ROLE_MEMBERS: lambda _, argument: [
         {"id": account.id, "name": account.username}
         for account in accounts.list_role_members(decode_json(argument))

@@ -38,6 +38,7 @@ from airflow_handoff.server.pages.html import (
 from airflow_handoff.server.pages.inbox import export, history, lists, one_by_one
 from airflow_handoff.server.pages.inbox.list_query import ListQuery, read_position
 from airflow_handoff.server.pages.localization import read_browser_formats
+from airflow_handoff.server.pages.notices import Notice
 from airflow_handoff.server.pages.request import changes, downloads, file_inputs, media, receipt, view
 from airflow_handoff.server.pages.unsent import browser_storage, form_input
 from airflow_handoff.server.scope import RETURN_COOKIE, is_link_route
@@ -47,6 +48,7 @@ from airflow_handoff.server.services.answers.answer import AnswerService
 from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users import reassignments
+from airflow_handoff.server.services.users.display_names import DisplayNames
 from airflow_handoff.server.services.users.reservations import Reviewer
 from airflow_handoff.server.services.users.respondents import can_verify_user
 
@@ -83,7 +85,7 @@ TaskKeyParam = Annotated[TaskKey, Depends(_parse_task_key)]
 
 async def _require_read_access(task_key: TaskKey, user: BaseUser) -> None:
     if not await run_in_threadpool(apiserver.may_access, user, "GET", "HITL_DETAIL", task_key.dag_id):
-        raise ApiError(403, f"You may not read requests of the Dag {task_key.dag_id}.")
+        raise ApiError(403, history.NO_ACCESS)
 
 
 async def _load_readable_request(task_key: TaskKey, user: BaseUser) -> StoredRequest:
@@ -93,7 +95,12 @@ async def _load_readable_request(task_key: TaskKey, user: BaseUser) -> StoredReq
 
 
 def _render_request_page(
-    request: Request, stored_request: StoredRequest, user: BaseUser, status: int = 200, **content: Any
+    request: Request,
+    stored_request: StoredRequest,
+    user: BaseUser,
+    status: int = 200,
+    confirmation: dict[str, Any] | None = None,
+    **content: Any,
 ) -> Response:
     is_answered = receipt.has_answered(stored_request, user)
     navigation = one_by_one.build_navigation(request, stored_request, is_answered=is_answered)
@@ -107,10 +114,11 @@ def _render_request_page(
     )
     page |= view.build_account_content(page, user)
     page["is_answered"] = is_answered
-    if is_answered and not (page.get("notice") or {}).get("back"):
-        page["follow"] = progress.build_follow_links(
-            request, user, page.get("notice"), read_position(request)
-        )
+    if confirmation:
+        is_own = confirmation.get("back") in ("", build_page_url(request, stored_request.record))
+        page |= _place_confirmation(page, confirmation, is_own=is_own)
+        if is_answered and is_own:
+            page["follow"] = progress.build_follow_links(request, confirmation, read_position(request))
     page["history_url"] = history.find_history_url(request)
     page["inbox_url"] = f"{get_base_path(request)}/inbox"
     if "form" in page and not page["read_only"]:
@@ -131,6 +139,26 @@ def _render_request_page(
     )
 
 
+def _place_confirmation(
+    page: dict[str, Any], confirmation: dict[str, Any], *, is_own: bool
+) -> dict[str, Any]:
+    """Return the parts of a page that confirm the user's previous step.
+
+    :param is_own: Whether that step concerned the request of this page.
+    """
+    notice = Notice.from_confirmation(confirmation)
+    content: dict[str, Any] = {"sent_key": confirmation.get("forget")}
+    if not is_own:
+        return content | {"previous": notice}
+    if page.get("notice"):  # The task has already refused the answer.
+        return content
+    if not confirmation.get("run"):
+        return {"notice": notice}
+    if own := page.get("receipt"):
+        return content | {"receipt": own._replace(id="notice", title=f"{receipt.SAVED} {own.title}")}
+    return content | {"previous": notice._replace(text="", link=None)}
+
+
 def _is_opened_by_user(request: Request) -> bool:
     """Return whether a page will be shown. A script may poll it, and a body can name it as an image."""
     return _POLL_HEADER not in request.headers and request.headers.get("sec-fetch-dest") != "image"
@@ -145,11 +173,14 @@ async def answer_page(request: Request, task_key: TaskKeyParam, user: User, sent
     await _require_read_access(task_key, user)
     stored_request = await run_in_threadpool(StoredRequest.from_record, record)
     notice = forms.read_notice(sent, user)
-    if notice and notice.get("back") == build_page_url(request, stored_request.record):
-        notice["back"] = ""
     has_run_changed = forms.is_lookalike(record, notice)
     return await run_in_threadpool(
-        _render_request_page, request, stored_request, user, notice=notice, has_run_changed=has_run_changed
+        _render_request_page,
+        request,
+        stored_request,
+        user,
+        confirmation=notice,
+        has_run_changed=has_run_changed,
     )
 
 
@@ -180,7 +211,7 @@ def show_record(request: Request, task_key: TaskKeyParam, user: User) -> Respons
 async def show_file(request: Request, task_key: TaskKeyParam, user: User, sha256: str) -> Response:
     """Serve an attachment to a user who may read its page."""
     stored_request = await _load_readable_request(task_key, user)
-    return await run_in_threadpool(media.serve_attachment, stored_request, sha256, request.headers)
+    return await run_in_threadpool(media.serve_attachment, stored_request, sha256, request.headers, user)
 
 
 @router.post("/file", dependencies=[BYTES_ONLY])
@@ -246,7 +277,8 @@ async def submit_reassignment(request: Request, task_key: TaskKeyParam, user: Us
     caveat = ""
     if not is_verified:
         caveat = "Airflow cannot verify this username, so check its spelling."
-    notice = forms.build_notice_query(user, f"Request reassigned to {receiver}.", caveat)
+    name = await run_in_threadpool(DisplayNames().format_name, receiver)
+    notice = forms.build_notice_query(user, f"Request reassigned to {name}.", caveat)
     return RedirectResponse(f"{build_page_url(request, stored_request.record)}&{notice}", 303)
 
 
@@ -270,7 +302,7 @@ async def send_answer(request: Request, task_key: TaskKeyParam, user: User, airf
         return await run_in_threadpool(_render_with_input, request, stored_request, user, form_data)
     try:
         if not await run_in_threadpool(apiserver.may_access, user, "PUT", "HITL_DETAIL", task_key.dag_id):
-            raise ApiError(403, f"You may not answer requests of the Dag {task_key.dag_id}.")
+            raise ApiError(403, "You do not have permission to answer this request.")
         submission = await run_in_threadpool(
             form_input.build_submission, user, form_data, stored_request, "page"
         )
@@ -291,15 +323,14 @@ def _redirect_after_answer(
     page_url = build_page_url(request, stored_request.record)
     position = read_position(request)
     position_query = position.encode_position(left="") if position else None
-    draft_key = browser_storage.build_storage_key(stored_request.record, user)
+    storage_key = browser_storage.build_storage_key(stored_request.record, user)
     run = (stored_request.record.dag_id, stored_request.record.run_id)
     subject = stored_request.question.subject
+    sent = receipt.confirm_answer(stored_request, answer, read_browser_formats(request))
+    notice = forms.build_notice_query(user, sent.title, sent.text, storage_key, page_url, run, subject)
     if stored_request.state and stored_request.state.table:
         Reviewer(user).release_request(stored_request)
-        notice = forms.build_notice_query(user, "Answer saved.", forget=draft_key, run=run, subject=subject)
         return RedirectResponse(join_query(page_url, position_query, notice), 303)
-    text = receipt.confirm_answer(stored_request, answer, read_browser_formats(request))
-    notice = forms.build_notice_query(user, "Answer saved:", text, draft_key, page_url, run, subject)
     if position is None:
         Reviewer(user).release_request(stored_request)
         return RedirectResponse(join_query(page_url, notice), 303)
@@ -367,7 +398,12 @@ def _redirect_to_login(request: Request) -> Response:
     return response
 
 
-_ERROR_TITLES = {401: "Session expired", 403: "Access denied", 404: "Not found", 410: "Link no longer valid"}
+_ERROR_TITLES = {
+    401: "Session expired",
+    403: "Access denied",
+    404: "Not found",
+    410: "This link no longer works",
+}
 
 
 def _render_message(request: Request, status: int, text: str, **content: Any) -> Response:

@@ -19,13 +19,15 @@ from airflow_handoff.hitl.fields.numbers import format_count
 from airflow_handoff.hitl.fields.temporal import format_datetime
 from airflow_handoff.hitl.presentation.addresses import is_web_address
 from airflow_handoff.hitl.presentation.markdown import MAX_CHARS, render_html
+from airflow_handoff.hitl.presentation.text import humanize_id
 from airflow_handoff.hitl.presentation.text_changes import mark_changes
 from airflow_handoff.server.pages.localization import (
     format_deadline,
+    format_origin,
     format_recent_time,
-    format_run_name,
     read_browser_formats,
 )
+from airflow_handoff.server.pages.notices import choose_notice
 from airflow_handoff.server.scope import is_link_route
 
 #: Nothing from other hosts, no inline scripts, and no frames outside of Airflow.
@@ -51,10 +53,12 @@ def _get_jinja_environment() -> jinja2.Environment:
         recent=format_recent_time,
         due=format_deadline,
         datetime=format_datetime,
-        run_name=format_run_name,
+        origin=format_origin,
+        in_words=humanize_id,
         number=_format_count,
         markdown=render_markdown,
     )
+    environment.globals.update(choose_notice=choose_notice)
     environment.tests.update(web_address=is_web_address)
     return environment
 

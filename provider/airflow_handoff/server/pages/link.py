@@ -23,12 +23,10 @@ from starlette.responses import JSONResponse
 from airflow_handoff._schema import entries
 from airflow_handoff._store import records
 from airflow_handoff.hitl.delivery.token import InvalidLink, LinkClaim
-from airflow_handoff.hitl.presentation.checklist import capitalize_you
 from airflow_handoff.hitl.presentation.rounds import describe_actions
 from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.vote_rounds import list_current_votes
-from airflow_handoff.hitl.votes import describe_vote_to_voter
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.limits import RateLimiter
 from airflow_handoff.server.pages import forms
@@ -44,13 +42,14 @@ from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.audit import reading
 from airflow_handoff.server.services.descriptions import read_description
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
+from airflow_handoff.server.services.users.display_names import DisplayNames
 from airflow_handoff.server.services.users.identity import SignedUser, to_respondent
 from airflow_handoff.server.services.users.respondents import find_link_denial
 
 router = APIRouter()
 _TOKEN_HEADER = "Handoff-Link"  # noqa: S105
 _DISABLED_MESSAGE = "Signed links are not enabled. Please log in to answer this request."
-_GONE_MESSAGE = "The request in this link has been answered or replaced, or its Dag run was deleted."
+_GONE_MESSAGE = "The request in this link has been answered, replaced or deleted."
 _NOT_SAVED_MESSAGE = "Your answer was not saved."
 _ENDED_MESSAGE = "This link has expired or was used, or its request has closed."
 
@@ -64,7 +63,7 @@ _ANSWER_LIMITER = RateLimiter()
 
 def _enforce_rate_limit(limiter: RateLimiter, caller: str) -> None:
     if wait_seconds := limiter.take_token(caller):
-        raise ApiError(429, "Too many attempts. Try again shortly.", retry_after=math.ceil(wait_seconds))
+        raise ApiError(429, "Too many tries. Try again shortly.", retry_after=math.ceil(wait_seconds))
 
 
 def _hash_token(token: str) -> str:
@@ -215,11 +214,13 @@ def _load_request(link: VerifiedLink) -> StoredRequest:
 def _explain_outdated_link(link: VerifiedLink, request: StoredRequest) -> str:
     row = request.record.row
     if request.status is RequestStatus.OVER and row and not row.responded_at:
-        return read_description(request).describe_status().text
+        return read_description(request).describe_status(DisplayNames().format_name).text
     vote = request.state.find_vote(to_respondent(link.user)) if request.state else None
-    if vote is not None and vote.changed:
-        next_approvers = receipt.describe_next_approvers(request)
-        return f"Your approval has counted, with your corrections. {next_approvers}".strip()
+    is_corrector = vote is not None and vote.changed
+    if is_corrector and (
+        notice := receipt.build_receipt(request, read_description(request), link.user, DisplayNames())
+    ):
+        return f"You approved this, with your corrections. {notice.text}"
     return _explain_change(request.copy_with_vote_counted().state) or _GONE_MESSAGE
 
 
@@ -240,7 +241,8 @@ def _explain_change(state: RequestState | None) -> str:
     votes = [vote for vote in list_current_votes(state) if vote.changed and vote.respondent]
     advice = "Use the link in the latest message, or log in."
     if votes:
-        return f"{votes[-1].counts_for.name} corrected this request after the link was sent. {advice}"
+        name = DisplayNames()[votes[-1].counts_for.name]
+        return f"{name} corrected this request after the link was sent. {advice}"
     if state.round > 1:
         return f"This request was revised after the link was sent. {advice}"
     return ""
@@ -275,7 +277,8 @@ def show_link_file(request: Request) -> Response:
     """Serve an attachment for as long as its link shows the request."""
     query = QueryParams(request.scope.get(HIDDEN_QUERY_KEY, b""))
     link = _verify_link(request, query.get("token", ""), is_file_token=True)
-    return media.serve_attachment(_load_request_for_files(link), query.get("sha256", ""), request.headers)
+    stored_request = _load_request_for_files(link)
+    return media.serve_attachment(stored_request, query.get("sha256", ""), request.headers, link.user)
 
 
 @router.post("/link/file")
@@ -328,8 +331,12 @@ def _render_link_page(
     )
     status = page.get("http_status", status)
     return render_page(
-        request, view.choose_template(page), status, page=page, who=link.claim.user.name, by_link=True
+        request, view.choose_template(page), status, page=page, by_link=True, **_name_user(link)
     )
+
+
+def _name_user(link: VerifiedLink) -> dict[str, Any]:
+    return {"who": link.claim.user.name, "display_name": DisplayNames()[link.claim.user.name]}
 
 
 def _render_outcome_page(
@@ -345,6 +352,8 @@ def _render_outcome_page(
         url=build_page_url(request, stored_request.record),
         **content,
     )
+    if "sent_key" in content:  # The notice is the receipt.
+        page["receipt"] = None
     if stored_request.status is RequestStatus.OVER:
         page["current"] = find_pending_page_url(request, stored_request.record)
     state = stored_request.copy_with_vote_counted().state
@@ -356,15 +365,12 @@ def _render_outcome_page(
     if state and page["status"].kind == "pending":
         user = to_respondent(link.user, state.question.assigned_users)
         vote = state.find_vote(user)
-        page["own_vote"] = (
-            capitalize_you(describe_vote_to_voter(state, user, has_checklist=True) or "") if vote else ""
-        )
         is_valid = not link.is_expired and stored_request.copy_with_vote_counted().digest == link.claim.digest
         if is_valid and vote is not None:
             page["may_request_changes"] = state.offers_final_rejection and vote.approved
             page["may_reject"] = vote.approved or (state.offers_final_rejection and not vote.final)
             page["round_actions"] = describe_actions(state)
-    return render_page(request, "outcome.html", status, page=page, who=link.claim.user.name, by_link=True)
+    return render_page(request, "outcome.html", status, page=page, by_link=True, **_name_user(link))
 
 
 @router.post("/link")
@@ -455,7 +461,6 @@ def _render_confirmation(
     current_request = stored_request
     if record is not None:
         current_request = StoredRequest.from_record_ignoring_errors(record)
-    text = receipt.confirm_answer(stored_request, answer, read_browser_formats(request))
-    notice = {"kind": "good", "title": "Answer saved:", "text": text}
-    notice["forget"] = browser_storage.build_storage_key(stored_request.record, link.user)
-    return _render_outcome_page(request, current_request, link, 200, notice=notice)
+    notice = receipt.confirm_answer(stored_request, answer, read_browser_formats(request))
+    sent_key = browser_storage.build_storage_key(stored_request.record, link.user)
+    return _render_outcome_page(request, current_request, link, 200, notice=notice, sent_key=sent_key)

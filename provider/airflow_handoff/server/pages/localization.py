@@ -8,14 +8,15 @@ from contextlib import suppress
 from datetime import UTC, date, datetime, time, tzinfo
 
 from babel import Locale, UnknownLocaleError
-from babel.dates import format_date, format_skeleton, format_time
+from babel.dates import format_date, format_time
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
 
-from airflow_handoff._store.records import RequestRecord
+from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff._utils.text import format_time_distance
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.temporal import format_day
+from airflow_handoff.hitl.presentation.origin import Origin
 from airflow_handoff.server.errors import ApiError
 
 #: Set by the pages' script. Without JavaScript, times are in UTC.
@@ -102,30 +103,19 @@ def format_deadline(timestamp: datetime, formats: Formats, now: datetime | None 
     return f"{format_day(day, Formats(locale))}, {time_of_day}"
 
 
-_GENERATED_ID = re.compile(r"(manual|scheduled|backfill|asset_[a-z]+|operator_triggered)__\d{4}-\d\d-\d\dT")
-_NOUNS = {
-    "manual": "manual run",
-    "scheduled": "scheduled run",
-    "backfill": "backfill",
-    "asset_triggered": "asset run",
-    "asset_materialization": "asset run",
-    "operator_triggered": "triggered run",
-}
+def format_origin(source: RequestRecord | TaskKey, formats: Formats, *, names_item: bool = True) -> str:
+    """Say where a request comes from. Of a deleted one, only the key is known.
 
-
-def format_run_name(record: RequestRecord, formats: Formats) -> str:
-    """Return a name such as ``manual run of Jan 5, 9:30:12 AM``. It has the ID only if a user chose that."""
-    if record.run_after is None:
-        return f"run {record.run_id}"
-    noun = _NOUNS.get(record.run_type or "", "run")
-    if not _GENERATED_ID.match(record.run_id):
-        noun += f" {record.run_id}"
-    local = record.run_after.astimezone(formats.zone)
-    locale = formats.locale or "en"
-    # Users can trigger several runs in one minute.
-    time = format_time(local.time(), "medium" if local.second else "short", locale=locale)
-    today = datetime.now(formats.zone).date()
-    if local.date() == today:
-        return f"{noun} of {time}"
-    day = format_skeleton("MMMd" if local.year == today.year else "yMMMd", local, locale=locale)
-    return f"{noun} of {day}, {time}"
+    :param names_item: Whether the reader may see the rendered map index, which can be data.
+    """
+    iteration = source.iteration if isinstance(source.iteration, int) else None
+    origin = Origin(source.dag_id, source.run_id, source.map_index, iteration)
+    if isinstance(source, RequestRecord):
+        origin = origin._replace(
+            dag_name=source.dag_display_name,
+            item_name=source.rendered_map_index if names_item else None,
+            partition_key=source.partition_key,
+            run_type=source.run_type,
+            logical_date=source.logical_date or source.run_after,
+        )
+    return origin.describe(formats)

@@ -11,6 +11,8 @@ from starlette.concurrency import run_in_threadpool
 from starlette.responses import RedirectResponse
 
 from airflow_handoff._utils.text import format_count_with_noun
+from airflow_handoff.hitl.fields import Formats
+from airflow_handoff.hitl.fields.temporal import format_day
 from airflow_handoff.server.caller import User
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms, users
@@ -22,6 +24,7 @@ from airflow_handoff.server.pages.localization import (
     read_browser_formats,
     read_submitted_formats,
 )
+from airflow_handoff.server.pages.notices import Notice
 from airflow_handoff.server.services.users import delegations
 from airflow_handoff.server.services.users.display_names import DisplayNames
 from airflow_handoff.server.services.users.respondents import can_verify_user
@@ -35,7 +38,8 @@ router = APIRouter()
 @router.get("/out-of-office")
 def show(request: Request, user: User, sent: str = "") -> Response:
     """Show the user's delegations, and the form for a new one."""
-    return _render_delegations(request, user, notice=forms.read_notice(sent, user))
+    confirmation = forms.read_notice(sent, user)
+    return _render_delegations(request, user, notice=confirmation and Notice.from_confirmation(confirmation))
 
 
 @router.post("/out-of-office")
@@ -52,7 +56,7 @@ async def submit(request: Request, user: User) -> Response:
     try:
         notice = await run_in_threadpool(handle_form, user, form_data)
     except ApiError as error:
-        error_notice = {"kind": "bad", "title": error.detail}
+        error_notice = Notice("bad", error.detail)
         return await run_in_threadpool(
             _render_delegations, request, user, error.status, notice=error_notice, typed=typed_values
         )
@@ -66,22 +70,22 @@ def _create_delegation(user: BaseUser, form_data: forms.FormData) -> str:
     receiver = form_data.get("to", "").strip()
     if not 0 < len(receiver) <= 250 or not receiver.isprintable():
         raise ApiError(400, "Enter the name, username or email address of your delegate.")
-    start, until = parse_date_range(
-        form_data.get("first", ""), form_data.get("last", ""), read_submitted_formats(form_data).zone
-    )
+    zone = read_submitted_formats(form_data).zone
+    start, until = parse_date_range(form_data.get("first", ""), form_data.get("last", ""), zone)
     if until is None or until <= datetime.now(UTC):
         raise ApiError(400, "Enter a last day that is today or later.")
     delegation, reach = delegations.create_delegation(
         user, delegator=None, receiver=users.resolve_username(receiver), until=until, start=start
     )
-    sentences = []
+    last_days = [format_day(old.until.astimezone(zone).date(), Formats("en")) for old in reach.replaced]
+    sentences = [f"Once it begins, it replaces the one until {day}." for day in last_days]
     if reach.answerable:
         sentences.append(f"It applies to {format_count_with_noun(len(reach.answerable), 'pending request')}.")
     sentences += reach.limits
     if not can_verify_user(delegation.receiver):
         sentences.append("Airflow cannot verify this username, so check its spelling.")
     text = " ".join(sentences)
-    return forms.build_notice_query(user, f"Delegation to {delegation.receiver} saved.", text)
+    return forms.build_notice_query(user, f"Delegation to {DisplayNames()[delegation.receiver]} saved.", text)
 
 
 def _revoke_delegation(user: BaseUser, form_data: forms.FormData) -> str:
@@ -89,7 +93,9 @@ def _revoke_delegation(user: BaseUser, form_data: forms.FormData) -> str:
     for delegation in outgoing:
         if f"{delegation.until.isoformat()} {delegation.receiver}" == form_data["revoke"]:
             delegations.end_delegation(user, delegation.delegator, delegation.receiver, delegation.until)
-            return forms.build_notice_query(user, f"Delegation to {delegation.receiver} revoked.")
+            return forms.build_notice_query(
+                user, f"Delegation to {DisplayNames()[delegation.receiver]} revoked."
+            )
     raise ApiError(404, "This delegation has already ended.")
 
 

@@ -15,7 +15,6 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import records
 from airflow_handoff._store.inbox import RequestKey
 from airflow_handoff._utils.text import shorten_text
-from airflow_handoff.hitl.delivery import links
 from airflow_handoff.server.caller import User
 from airflow_handoff.server.pages.html import build_page_url, get_base_path, join_query
 from airflow_handoff.server.pages.inbox.list_query import ListQuery, read_position
@@ -29,7 +28,7 @@ if TYPE_CHECKING:
 
 router = APIRouter()
 
-_ENDINGS = {"success": "The run has finished.", "failed": "The run has failed."}
+_ENDINGS = {"success": "This process has finished.", "failed": "This process has stopped with an error."}
 _Identifier = Annotated[str, Query(min_length=1, max_length=1000, pattern=r"^[^\x00]*$")]
 
 
@@ -38,20 +37,16 @@ class FollowLinks(NamedTuple):
 
     :param progress_url: The URL that the page polls.
     :param next_url: The URL that reserves and opens the next request.
-    :param run_path: The run in the Airflow UI, if the user may read it.
-    :param is_filtered: Whether the user's list can exclude the next request.
     """
 
     progress_url: str
     next_url: str
-    run_path: str | None
-    is_filtered: bool
 
 
 def build_follow_links(
-    request: Request, user: BaseUser, notice: Mapping[str, Any] | None, position: ListQuery | None
+    request: Request, notice: Mapping[str, Any] | None, position: ListQuery | None
 ) -> FollowLinks | None:
-    """Return the links for the run that a confirmation names, if any. Blocks on the database.
+    """Return the links for the run that a confirmation names, if any.
 
     :param position: The list from which the user came.
     """
@@ -60,13 +55,8 @@ def build_follow_links(
     dag_id, run_id = notice["run"]
     position_query = position.encode_position() if position else None
     query = join_query(urlencode({"dag_id": dag_id, "run_id": run_id}), position_query)
-    run_path = None
-    if apiserver.may_access(user, "GET", "RUN", dag_id):
-        run_path = links.build_run_path(dag_id, run_id)
     path = f"{get_base_path(request)}/progress"
-    return FollowLinks(
-        f"{path}?{query}", f"{path}/next?{query}", run_path, bool(position and position.is_filtered)
-    )
+    return FollowLinks(f"{path}?{query}", f"{path}/next?{query}")
 
 
 def reserve_next_request(
@@ -121,7 +111,7 @@ def report_progress(request: Request, dag_id: _Identifier, run_id: _Identifier, 
         url = _build_request_url(request, waiting, position)
         return JSONResponse({"next": {"url": url, "subject": shorten_text(waiting.question.subject, 120)}})
     if queue.taken_count:
-        return JSONResponse({"taken": "Colleagues opened your other requests of this run recently."})
+        return JSONResponse({"taken": "Colleagues opened your other requests about this recently."})
     runs = records.read_runs(run_id, dag_id)
     ending = _ENDINGS.get(runs[0].state) if runs else None
     if ending and apiserver.may_access(user, "GET", "RUN", dag_id):

@@ -37,23 +37,14 @@ def describe_task_result(request: StoredRequest, outcome: Outcome | None, ending
     if request.status is RequestStatus.NOT_ASKED and not has_failed:
         # If there are kwargs, another provider's task is resuming with its answer.
         if record.row and record.next_kwargs is None:
-            return "the task was later cleared or retried"
+            return "it was restarted later"
         return ""
-    attempt = f"attempt {record.try_number}" if record.try_number > 1 else "the task"
     if outcome is not None:
-        has_failed_later = has_failed and not outcome.get("code")
-        if record.try_number == 1 and not has_failed_later:
-            return ""
-        result = str(outcome["outcome"]).replace("_", " ")
-        if record.try_number > 1:
-            result += f" in {attempt}"
-        if has_failed_later:
-            result += ", then the task failed"
-        return result
+        return "processing failed afterwards" if has_failed and not outcome.get("code") else ""
     if has_failed and not (record.row and record.row.responded_at):
-        return f"{attempt} failed"
+        return "processing failed"
     if has_failed and _is_handoff_task(request) and not (ending and ending.outcome == "withdrawn"):
-        return f"{attempt} failed before processing the answer"
+        return "processing failed before the answer took effect"
     return ""
 
 

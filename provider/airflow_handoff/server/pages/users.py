@@ -57,6 +57,12 @@ def search_usernames(text: str) -> list[str]:
     ]
 
 
+def list_approver_names(text: str) -> list[str]:
+    """Return the usernames and email addresses of the users that an email address or a full name matches."""
+    matches = accounts.find_accounts([text, *search_usernames(text)]).values()
+    return sorted({name for account in matches for name in (account.username, account.email) if name})
+
+
 def list_lowercase_aliases(text: str) -> frozenset[str]:
     """Return all names of the users that a username, an email address or part of a full name matches."""
     matches = accounts.find_accounts([text]) or accounts.find_accounts(search_usernames(text))

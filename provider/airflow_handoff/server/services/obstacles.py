@@ -4,8 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
+from typing import Literal
 
+from pydantic import Field
+
+from airflow_handoff._utils.text import abbreviate_names
 from airflow_handoff.hitl.approvers import join_with_and
+from airflow_handoff.hitl.presentation.checklist import NameFormatter
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.models import Obstacle
 from airflow_handoff.server.services import quorum
@@ -18,9 +23,19 @@ _MAX_NAMED_TASKS = 5
 _USUAL_START_DELAY = timedelta(seconds=15)
 
 
+class Hold(Obstacle):
+    """An obstacle, with the words for approvers who do not know Airflow. Endpoints omit those."""
+
+    headline: str = Field(default="On hold", exclude=True)
+    explanation: str = Field(exclude=True)
+
+
 def find_obstacles(
-    request: StoredRequest, availability: Availability, outlook: Outlook | None = None
-) -> list[Obstacle]:
+    request: StoredRequest,
+    availability: Availability,
+    outlook: Outlook | None = None,
+    format_name: NameFormatter = str,
+) -> list[Hold]:
     """Return what blocks a request. Blocks on the database.
 
     :param request: The request as it is stored, without counting the vote in its row.
@@ -31,37 +46,41 @@ def find_obstacles(
         return []
     obstacles = [_check_dag_file(request), _check_pause(request), _check_slot(request, outlook)]
     if is_pending:
-        obstacles.append(check_assignees(request.copy_with_vote_counted(), availability))
+        obstacles.append(check_assignees(request.copy_with_vote_counted(), availability, format_name))
     if is_pending and outlook:
         obstacles.append(_check_dag_edit(outlook) or _check_later_tasks(outlook))
     return [obstacle for obstacle in obstacles if obstacle is not None]
 
 
-def _check_dag_file(request: StoredRequest) -> Obstacle | None:
+def _check_dag_file(request: StoredRequest) -> Hold | None:
     if not request.record.dag_gone:
         return None
-    return Obstacle(
+    return Hold(
         code="dag_gone",
         title="Dag is missing",
         detail="Airflow cannot load the Dag, so the run cannot continue.",
         remedy="Ask the Dag's author to restore or fix its file.",
+        explanation="Nothing happens until an administrator repairs this process.",
     )
 
 
-def _check_pause(request: StoredRequest) -> Obstacle | None:
+def _check_pause(request: StoredRequest) -> Hold | None:
     if not request.is_dag_paused:
         return None
     if not request.is_pending:
         detail = "The answer is saved, but the run cannot continue."
+        explanation = "The answer is saved, but nothing happens until an administrator resumes this."
     elif request.is_paused and not request.accepts_answer:
         detail = "No further answer can be saved while it is paused."
+        explanation = "No further answer can be saved until an administrator resumes this."
     else:
         detail = "The run cannot continue, even if this request is answered."
+        explanation = "You can answer, but nothing happens until an administrator resumes this."
     remedy = "The Dag's owner or an Airflow administrator can unpause it."
-    return Obstacle(code="paused", title="Dag is paused", detail=detail, remedy=remedy)
+    return Hold(code="paused", title="Dag is paused", detail=detail, remedy=remedy, explanation=explanation)
 
 
-def _check_slot(request: StoredRequest, outlook: Outlook | None) -> Obstacle | None:
+def _check_slot(request: StoredRequest, outlook: Outlook | None) -> Hold | None:
     record = request.record
     answered_at = record.row.responded_at if record.row else None
     if answered_at is None or record.state not in ("scheduled", "queued"):
@@ -80,10 +99,19 @@ def _check_slot(request: StoredRequest, outlook: Outlook | None) -> Obstacle | N
     else:
         places = "the task's pool, the concurrency limits and the scheduler"
     remedy = f"If this lasts, ask an Airflow administrator to check {places}."
-    return Obstacle(code="no_slot", title="Waiting for a free slot", detail=detail, remedy=remedy)
+    return Hold(
+        code="no_slot",
+        title="Waiting for a free slot",
+        detail=detail,
+        remedy=remedy,
+        headline="Delayed",
+        explanation="The last answer is saved, but not processed yet. If this lasts, tell an administrator.",
+    )
 
 
-def check_assignees(request: StoredRequest, availability: Availability) -> Obstacle | None:
+def check_assignees(
+    request: StoredRequest, availability: Availability, format_name: NameFormatter = str
+) -> Hold | None:
     """Return an obstacle if too few assignees have an active account and the permission to answer."""
     state = request.state
     assignees = request.list_current_assignees(datetime.now(UTC))
@@ -95,17 +123,23 @@ def check_assignees(request: StoredRequest, availability: Availability) -> Obsta
 
     availability.load_accounts(assignees)
     remedy = "Ask an Airflow administrator to give them access."
-    if state is not None:
+    if state is not None and state.allows_delegation:
         remedy = "Ask an Airflow administrator to reassign it, or to give them access."
+    code: Literal["no_assignee", "no_quorum"]
+    users: Sequence[Respondent]
     if not any(map(can_answer, assignees)):
         are_inactive = all(map(availability.is_inactive, assignees))
         title = "No active assignee" if are_inactive else "No assignee may answer"
-        detail = f"Nobody can answer now, because {_explain_users(assignees, availability)}."
-        return Obstacle(code="no_assignee", title=title, detail=detail, remedy=remedy)
-    if state and (voters := quorum.find_missing_voters(state, can_answer)):
-        detail = f"This request cannot get enough approvals, because {_explain_users(voters, availability)}."
-        return Obstacle(code="no_quorum", title="Quorum cannot be met", detail=detail, remedy=remedy)
-    return None
+        code, problem, users = "no_assignee", "Nobody can answer now", assignees
+    elif state and (voters := quorum.find_missing_voters(state, can_answer)):
+        title = "Quorum cannot be met"
+        code, problem, users = "no_quorum", "This request cannot get enough approvals", tuple(voters)
+    else:
+        return None
+    detail = f"{problem}, because {_explain_users(users, availability)}."
+    names = join_with_and([format_name(user.name) for user in users])
+    explanation = f"{problem}, because {names} cannot answer. {remedy}"
+    return Hold(code=code, title=title, detail=detail, remedy=remedy, explanation=explanation)
 
 
 def _explain_users(users: Sequence[Respondent], availability: Availability) -> str:
@@ -123,19 +157,20 @@ def _explain_users(users: Sequence[Respondent], availability: Availability) -> s
     return ", and ".join(clauses)
 
 
-def _check_dag_edit(outlook: Outlook) -> Obstacle | None:
+def _check_dag_edit(outlook: Outlook) -> Hold | None:
     problem = outlook.prediction.edit_problem
     if problem is None or not outlook.may_read("TASK_INSTANCE"):
         return None
-    return Obstacle(
+    return Hold(
         code="work_blocked",
         title="Later tasks cannot run",
         detail=f"Whatever the answer, tasks that need this request will not run, because {problem.reason}.",
         remedy=problem.remedy,
+        explanation="Whatever the answer, the next steps will not happen, because this process was changed.",
     )
 
 
-def _check_later_tasks(outlook: Outlook) -> Obstacle | None:
+def _check_later_tasks(outlook: Outlook) -> Hold | None:
     blocked = outlook.blocked_work
     if blocked is None:
         return None
@@ -150,7 +185,19 @@ def _check_later_tasks(outlook: Outlook) -> Obstacle | None:
         detail += "the run has already skipped that work."
         remedy = "The Dag's owner can clear those tasks."
     remedy += " An answer is still accepted, and stands unless this task is cleared too."
-    return Obstacle(code="work_blocked", title="Later tasks cannot run", detail=detail, remedy=remedy)
+    step_names = outlook.prediction.step_names
+    steps = abbreviate_names([f"“{step_names.get(name, name)}”" for name in blocked.tasks], _MAX_NAMED_TASKS)
+    cause = "an earlier step failed" if blocked.failed or blocked.suspects else "that was already skipped"
+    explanation = (
+        f"Whatever the answer, {steps} will not happen until an administrator helps, because {cause}."
+    )
+    return Hold(
+        code="work_blocked",
+        title="Later tasks cannot run",
+        detail=detail,
+        remedy=remedy,
+        explanation=explanation,
+    )
 
 
 def _name_tasks(task_ids: Sequence[str]) -> str:

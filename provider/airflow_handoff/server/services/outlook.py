@@ -14,6 +14,7 @@ from airflow_handoff.hitl.guards.consequences import Consequences, OpenRequest, 
 from airflow_handoff.hitl.guards.forecast import BlockedWork, find_blocked_work
 from airflow_handoff.hitl.guards.graph import Graph, Node, UnreadableDag, cache_on_graph
 from airflow_handoff.hitl.presentation.next_steps import Survivors
+from airflow_handoff.hitl.presentation.text import humanize_id
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.tasks import graphs
 from airflow_handoff.server.services.tasks.starts import find_denial_after_edit, may_be_edited
@@ -48,6 +49,8 @@ class Prediction(NamedTuple):
     blocked: BlockedWork | None = None
     survivors: Mapping[str, Survivors] | None = None
     edit_problem: EditProblem | None = None
+    #: The name that approvers see for each task.
+    step_names: Mapping[str, str] = {}
 
 
 class Outlook:
@@ -144,7 +147,9 @@ def predict_run(
     task_states = dict(known_states)
     run = OpenRequest(graph, node, task_states)
     if not forecast.is_predictable(node):
-        return Prediction({}, blocked=find_blocked_work(run, task_states, may_fail=True))
+        return Prediction(
+            {}, blocked=find_blocked_work(run, task_states, may_fail=True), step_names=name_steps(graph)
+        )
     consequences = forecast.forecast_consequences(run, question)
     is_complete = len(consequences) == len(question.options)
     may_fail = not is_complete or any(outcome.state == "failed" for outcome in consequences.values())
@@ -158,9 +163,18 @@ def predict_run(
     if node.is_mapped:  # Most tasks after it are uncertain, only because they depend on the other items.
         survivors = {option: Survivors(tasks.certain) for option, tasks in survivors.items()}
     unaffected = tuple(name for name in run.downstream_tasks if name in always_running)
-    return Prediction(
-        forecasts, unaffected, find_blocked_work(run, task_states, may_fail=may_fail), survivors
-    )
+    blocked = find_blocked_work(run, task_states, may_fail=may_fail)
+    return Prediction(forecasts, unaffected, blocked, survivors, step_names=name_steps(graph))
+
+
+@cache_on_graph(max_entries=1)
+def name_steps(graph: Graph) -> dict[str, str]:
+    """Return the display name of each task, or else its ID in words."""
+    step_names = {}
+    for task_id, node in graph.nodes.items():
+        name = node.arguments.get("_task_display_name") or node.arguments.get("task_display_name")
+        step_names[task_id] = humanize_id(task_id) if name in (None, task_id) else str(name)
+    return step_names
 
 
 def _find_survivors(

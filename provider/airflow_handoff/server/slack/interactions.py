@@ -26,7 +26,7 @@ from airflow_handoff.hitl.question import COMMENT, REJECT, Respondent
 from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.pages.request.receipt import describe_answer
+from airflow_handoff.server.pages.request.receipt import confirm_answer, explain_error
 from airflow_handoff.server.services.answers.answer import AnswerService, NotSavedYet
 from airflow_handoff.server.services.answers.shown_question import ShownQuestion
 from airflow_handoff.server.services.answers.validation import (
@@ -39,6 +39,7 @@ from airflow_handoff.server.services.audit import reading
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.tasks import recovery
 from airflow_handoff.server.services.users.access import Viewer
+from airflow_handoff.server.services.users.display_names import DisplayNames
 from airflow_handoff.server.services.users.identity import SignedUser
 from airflow_handoff.server.services.users.respondents import find_link_denial
 from airflow_handoff.server.slack import modal
@@ -165,10 +166,11 @@ async def _submit_answer(interaction: Interaction, send_reply: Callable[[str], A
         try:
             request, submission = await run_in_threadpool(_build_submission, interaction)
             submission = replace(submission, arrived_at=arrived_at)
-            accepted_answer = await AnswerService.from_settings().submit_answer(request.task_key, submission)
+            await AnswerService.from_settings().submit_answer(request.task_key, submission)
         except ApiError as error:
             if error.code not in ("busy", "paused"):
-                return f"Your answer was not saved. {capitalize_first(error.detail)}"
+                reason = await run_in_threadpool(explain_error, error, DisplayNames())
+                return f"Your answer was not saved. {capitalize_first(reason)}"
             if not isinstance(error, NotSavedYet) or time.monotonic() >= give_up_at:
                 return f"{error.detail}{_describe_modal_input(request, submission)}"
             if not is_delayed:
@@ -179,8 +181,8 @@ async def _submit_answer(interaction: Interaction, send_reply: Callable[[str], A
             log.exception("Could not store the answer of Slack member %s", interaction.member)
             return "Airflow could not confirm your answer. Try again in a few seconds."
         else:
-            description = describe_answer(request, submission.chosen_options)
-            return f"Answer saved. {description}\n{accepted_answer.progress or ''}".strip()
+            receipt = await run_in_threadpool(confirm_answer, request, submission, slack.FORMATS)
+            return f"{receipt.title} {receipt.text}"
         is_delayed = True
         await asyncio.sleep(_RETRY_DELAY_SECONDS)
 
@@ -215,7 +217,7 @@ def _open_modal(client: Any, interaction: Interaction) -> None:
     )
     try:
         request, user = _authorize_interaction(interaction)
-        restriction = find_restriction(request, Viewer(user))
+        restriction = find_restriction(request, Viewer(user), DisplayNames().format_name)
         click = interaction.click
         if set(restriction.options) >= set(request.question.options):
             raise ApiError(403, restriction.reason)

@@ -133,7 +133,7 @@ def test_an_ambiguous_number_gets_advice_for_both_readings(schema: Any, other: s
     ("schema", "hint"),
     [
         ({"pattern": r"^\d{4}$"}, "enter 4 digits"),
-        ({"pattern": "^A", "examples": ["A1"]}, "for example, enter A1"),
+        ({"pattern": "^A", "examples": ["A1"]}, "enter it like A1"),
     ],
 )
 def test_a_pattern_is_explained(schema: Any, hint: str) -> None:

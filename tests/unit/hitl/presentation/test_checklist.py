@@ -139,7 +139,7 @@ def test_role_is_not_taken_for_a_required_user():
             {"ada": "Approve"},
             "",
             "Waiting for another approver, 1 of 2",
-            ["Approvals 1 of 2: ada approved. Any user with permission on the Dag can approve."],
+            ["Approvals 1 of 2: ada approved. Anyone with permission can approve."],
         ),
     ],
 )

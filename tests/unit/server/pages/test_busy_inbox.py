@@ -16,6 +16,7 @@ from tests.unit.server.pages.inbox.listed_requests import _secret, ask, subjects
 
 from airflow_handoff._store import inbox
 from airflow_handoff.hitl.policy import Level, Rules
+from airflow_handoff.hitl.presentation.text import humanize_id
 from airflow_handoff.hitl.question import FormField, Respondent, Vote
 from airflow_handoff.server.services import obstacles
 
@@ -68,7 +69,7 @@ async def test_answers_stay_with_the_run_of_the_starting_row(api, row, run_id):
     for _ in range(2):
         page = await answer_page(api, page)
         assert page.url.params["run_id"] == run_id
-        assert "another run" not in page.text
+        assert "different request" not in page.text
     assert "data-progress" in page.text
 
 
@@ -77,7 +78,7 @@ async def test_reviewing_one_by_one_announces_another_run(api):
     link = re.search('href="([^"]+)">Review one by one', (await open_url(api, "/handoff/inbox")).text)[1]
     page = await answer_page(api, await open_url(api, link))
     assert page.url.params["run_id"] == "b"
-    assert "You are now in another run" in page.text
+    assert "This is a different request" in page.text
     inbox = await open_url(api, re.search('href="([^"]+)">Back to requests', page.text)[1])
     assert "review" not in inbox.url.params
 
@@ -88,7 +89,7 @@ async def test_another_run_with_another_subject_needs_no_warning(api, dag_id):
         rows.add_task(dag_id, run_id, "ask", asked=rows.build_question(f"Remove post {run_id}?", form={}))
     page = await answer_page(api, await open_url(api, "/handoff/next?list=review%3D1"))
     assert page.url.params["run_id"] == "b"
-    assert "another run" not in page.text
+    assert "different request" not in page.text
 
 
 async def test_a_generated_run_id_is_only_in_the_details(api, dag_id):
@@ -98,7 +99,7 @@ async def test_a_generated_run_id_is_only_in_the_details(api, dag_id):
     rows.add_task(dag_id, run_id, "ask")
     for url, count in (("/handoff/inbox", 0), ("/handoff/next", 1)):
         text = extract_text(await open_url(api, url))
-        assert "manual run of Jan 5, 2020, 9:30:12 AM" in text
+        assert humanize_id(dag_id) in text
         assert text.count(run_id) == count
 
 
@@ -107,14 +108,14 @@ async def test_a_paused_dag_is_named_and_the_timeline_has_who_tried_to_answer(ap
     rows.change_dag(dag_id, is_paused=True)
     rows.change_run(dag_id, "run", triggering_user_name="bob")
     assert await read_obstacle_codes(api) == ["paused"]
-    assert "Dag is paused" in (await open_url(api, "/handoff/inbox")).text
+    assert "On hold" in (await open_url(api, "/handoff/inbox")).text
     await api.approve(dag_id, "ask", user="alice")
     rows.change_task(dag_id, "run", "ask", state="scheduled")
     assert (await api.approve(dag_id, "ask", False, user="bob")).status_code == 409
     text = await read_page(api, dag_id, "bob")
     assert "No further answer can be saved" in text
     assert "Withdraw this request" in text
-    assert "can be reassigned once its Dag is unpaused" in text
+    assert "can be reassigned once an administrator resumes it" in text
     assert "If you answer" not in await read_page(api, dag_id, "viewer")
     rows.change_dag(dag_id, is_paused=False)
     rows.count_vote(dag_id, "run", "ask")
@@ -203,7 +204,7 @@ async def test_the_page_says_when_an_escalation_adds_a_user(api, dag_id):
 async def test_a_single_button_is_not_called_a_choice(api, dag_id):
     rows.add_task(dag_id, "run", "ask", kind="entry", asked=rows.build_question(options=("OK",), form={}))
     page = await answer_page(api, await open_url(api, "/handoff/next"), "OK")
-    assert "you answered “Buy it?”" in page.text
+    assert "You answered this." in page.text
 
 
 async def test_a_newer_request_is_not_waiting_once_it_is_answered(api, dag_id):
@@ -211,4 +212,4 @@ async def test_a_newer_request_is_not_waiting_once_it_is_answered(api, dag_id):
     for run_id in ("run", "newer"):
         rows.add_task(dag_id, run_id, "ask")
     rows.answer_directly(dag_id, "newer", "ask", ["Approve"], {})
-    assert "A newer run of this Dag has already been answered" in await read_page(api, dag_id)
+    assert "A newer request has already been answered" in await read_page(api, dag_id)

@@ -25,12 +25,16 @@ from airflow_handoff._store import records
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff._utils.text import decode_unpadded_base64
 from airflow_handoff.exceptions import HandoffError
+from airflow_handoff.hitl.fields import Formats
+from airflow_handoff.hitl.fields.temporal import format_datetime
 from airflow_handoff.hitl.policy import needed_approvals
 from airflow_handoff.hitl.question import APPROVE, COMMENT, REJECT
 from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
-from airflow_handoff.server.pages.request import stages
+from airflow_handoff.server.pages.localization import format_origin
+from airflow_handoff.server.pages.notices import Notice
+from airflow_handoff.server.pages.request import receipt, stages
 from airflow_handoff.server.services.answers.answer import AnswerService, NotSavedYet
 from airflow_handoff.server.services.answers.saving import AcceptedAnswer
 from airflow_handoff.server.services.answers.shown_question import ShownQuestion
@@ -38,6 +42,7 @@ from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.descriptions import read_descriptions
 from airflow_handoff.server.services.outlook import Outlook
 from airflow_handoff.server.services.request import StoredRequest
+from airflow_handoff.server.services.users.display_names import DisplayNames
 from airflow_handoff.server.services.users.identity import to_respondent
 
 if TYPE_CHECKING:
@@ -57,7 +62,7 @@ class AnswerResult(NamedTuple):
     """The result for one request.
 
     :param text: The error, or the voting progress.
-    :param page_url: The URL of a request that must be reviewed individually.
+    :param page_url: The URL of a request that must be reviewed individually, or that a colleague has decided.
     :param is_delayed: Whether the answer must be sent again.
     :param is_vote: Whether the answer is one of several that the request needs.
     :param lacks_comment: Whether the same answer with a comment would be accepted.
@@ -102,6 +107,19 @@ class BatchSummary(NamedTuple):
             skipped,
             self.unlisted + unlisted,
         )
+
+    def build_notice(self) -> Notice:
+        """Say how many answers were saved, and why the others were not."""
+        sentences = []
+        if self.votes:
+            sentences.append(f"Others must also answer {self.votes} of them.")
+        if self.unlisted > 0:
+            sentences.append(f"{self.unlisted} more were not answered and are still in the list.")
+        lines = [*((text, "") for text in self.errors), *((text, url) for text, url in self.skipped)]
+        if lines:
+            sentences.append("Not saved:")
+        title = f"{self.saved} answered with {self.option}."
+        return Notice("warning" if lines else "good", title, " ".join(sentences), lines)
 
 
 class SelectedRequest(NamedTuple):
@@ -149,6 +167,8 @@ def _find_review_reasons(
             has_earlier_values=stages.has_earlier_values(request, user),
         )
         reasons[key] = replace(description, circumstances=circumstances).find_review_reason(reader)
+        if not reasons[key] and option not in request.question.options:
+            reasons[key] = "has other options"
         if not (reasons[key] or comment) and _requires_comment(request, option):
             reasons[key] = _LACKS_COMMENT
     return reasons
@@ -217,6 +237,7 @@ async def answer_selected_requests(
     form_data: forms.FormData,
     user: BaseUser,
     airflow: AirflowClient,
+    formats: Formats,
     build_url: Callable[[StoredRequest], str],
 ) -> dict[str, AnswerResult]:
     """Answer the selected requests, and return the result of each. A failure affects only its own request."""
@@ -264,13 +285,14 @@ async def answer_selected_requests(
         if accepted_answer := accepted_answers.get(checkbox_value):
             return _build_saved_result(accepted_answer, option)
         name = ""
+        request = None
         try:
             task_key, expected = decode_selection(checkbox_value)
             if not may_answer[task_key.dag_id]:
-                raise ApiError(403, f"You may not answer requests of the Dag {task_key.dag_id}.")
+                raise ApiError(403, "You do not have permission to answer this request.")
             request, _ = requests.get(checkbox_value, (None, None))
             subject = request.record.row.subject if request and request.record.row else ""
-            name = f"{subject} ({task_key})"
+            name = f"{subject} ({format_origin(request.record if request else task_key, formats)})"
             if request and (review_reason := review_reasons[checkbox_value]):
                 return _build_skipped_result(name, review_reason, build_url(request))
             async with semaphore:
@@ -280,19 +302,36 @@ async def answer_selected_requests(
         except NotSavedYet as error:
             return AnswerResult(is_saved=False, text=error.reason, is_delayed=True)
         except HandoffError as error:
-            reason = textwrap.shorten(str(error), _MAX_REASON_CHARS, placeholder=" …")
+            reason = await run_in_threadpool(_explain_failure, error, request, user, formats)
             text = f"{name}: {reason}" if name else reason
-            return AnswerResult(is_saved=False, text=text)
+            return AnswerResult(is_saved=False, text=text, page_url=build_url(request) if request else "")
         return _build_saved_result(accepted_answer, option)
 
     results = await asyncio.gather(*map(answer_request, checkbox_values))
     return dict(zip(checkbox_values, results, strict=True))
 
 
+def _explain_failure(
+    error: HandoffError, request: StoredRequest | None, user: BaseUser, formats: Formats
+) -> str:
+    """Say why an answer was not saved, or what a colleague has decided and when. Blocks on the database."""
+    names = DisplayNames(user)
+    record = records.read_attempt(request.record.ti_id) if request else None
+    is_answered = isinstance(error, ApiError) and error.code == "answered"
+    if is_answered and record and record.row and record.row.responded_at:
+        (description,) = read_descriptions([StoredRequest.from_record_ignoring_errors(record)])
+        time = format_datetime(record.row.responded_at.replace(second=0), formats)
+        return f"{description.describe_status(names.format_name).label} on {time}."
+    reason = receipt.explain_error(error, names) if isinstance(error, ApiError) else str(error)
+    return textwrap.shorten(reason, _MAX_REASON_CHARS, placeholder=" …")
+
+
 def _build_skipped_result(name: str, reason: str, page_url: str) -> AnswerResult:
     if reason == _LACKS_COMMENT:
         return AnswerResult(is_saved=False, text=f"{name} {reason}", lacks_comment=True)
-    return AnswerResult(is_saved=False, text=f"{name} {reason}", page_url=page_url)
+    return AnswerResult(
+        is_saved=False, text=f"{name} {reason}, so review it individually.", page_url=page_url
+    )
 
 
 def _build_saved_result(accepted_answer: AcceptedAnswer, option: str) -> AnswerResult:

@@ -2,21 +2,22 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
+from airflow_handoff.hitl.fields import Formats
+from airflow_handoff.hitl.fields.temporal import format_datetime
+from airflow_handoff.hitl.presentation.text import humanize_id
+from airflow_handoff.server.pages.localization import format_origin
+
 
 class Columns(NamedTuple):
-    """The optional parts of a row. A requester or a status that all rows share is named once, below them.
-
-    :param repeated_titles: The subjects that one run has several times, so that their rows name the task.
-    """
+    """The optional parts of a row. A requester or a status that all rows share is named once, below them."""
 
     has_requester: bool
     has_status: bool
     has_deadline: bool
-    repeated_titles: frozenset[str]
 
 
 def choose_columns(rows: Sequence[Mapping[str, Any]], view: str) -> Columns:
@@ -24,10 +25,30 @@ def choose_columns(rows: Sequence[Mapping[str, Any]], view: str) -> Columns:
     has_remarks = any(row.get("warnings") or row.get("notes") or row.get("uncounted") for row in rows)
     # In these views, the status is an outcome or has a link to withdraw the request.
     has_status = view in ("history", "asked") or has_remarks or len({row["status"] for row in rows}) > 1
-    title_counts = Counter((row["subject"], row["task_key"].dag_id, row["task_key"].run_id) for row in rows)
     return Columns(
         has_requester=len({row["requester"] for row in rows}) > 1,
         has_status=has_status,
         has_deadline=any(row.get("deadline") for row in rows),
-        repeated_titles=frozenset(title for (title, _, _), count in title_counts.items() if count > 1),
     )
+
+
+def describe_origins(rows: Sequence[Mapping[str, Any]], formats: Formats) -> list[str]:
+    """Return the origin of each row. Rows that look alike also get what differs between them."""
+    origins = [format_origin(row["record"] or row["task_key"], formats) for row in rows]
+    lookalikes = defaultdict[tuple[str, str], list[int]](list)
+    for index, row in enumerate(rows):
+        lookalikes[row["subject"], origins[index]].append(index)
+    for indexes in lookalikes.values():
+        dag_ids, run_ids, task_ids = map(
+            set, zip(*(rows[index]["task_key"][:3] for index in indexes), strict=True)
+        )
+        for index in indexes:
+            row = rows[index]
+            if len(dag_ids) > 1:
+                origins[index] += f" · {row['task_key'].dag_id}"
+            elif len(task_ids) > 1:
+                origins[index] += f" · {humanize_id(row['task_key'].task_id)}"
+            started_at = row["record"].run_after if row["record"] else row["answered_at"]
+            if len(run_ids) > len(dag_ids) and started_at:
+                origins[index] += f" · {format_datetime(started_at, formats)}"
+    return origins

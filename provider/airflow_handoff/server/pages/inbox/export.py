@@ -7,9 +7,9 @@ import io
 import itertools
 import logging
 import tempfile
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from fastapi import Request, Response
 from fastapi.routing import APIRouter
@@ -17,14 +17,16 @@ from pydantic_core import to_jsonable_python
 from starlette.responses import StreamingResponse
 
 from airflow_handoff import _workbook
+from airflow_handoff._airflow import accounts, apiserver
 from airflow_handoff._store.audit_log import AnyLogEntry, TaskColumns
 from airflow_handoff._store.history import read_oldest_entry_time
-from airflow_handoff._store.inbox import RequestFilters
+from airflow_handoff._store.inbox import RequestFilters, load_records
 from airflow_handoff.hitl.export import COLUMNS
 from airflow_handoff.server.caller import User
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages.inbox import lists
 from airflow_handoff.server.services.audit import decisions, effects, history, reading
+from airflow_handoff.server.services.users.display_names import DisplayNames
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
@@ -46,7 +48,7 @@ def export(request: Request, user: User) -> Response:
         log.error("Could not write the temporary files of an export: %s", error)
         text = "The export failed because the API server cannot write temporary files."
         raise ApiError(503, f"{text} Ask an Airflow administrator to check its TMPDIR.") from None
-    name = f"decisions-{datetime.now(UTC):%Y-%m-%d}.xlsx"
+    name = _name_file(user, "xlsx")
     return StreamingResponse(
         itertools.chain([first_chunk], content),
         media_type=_workbook.MEDIA_TYPE,
@@ -59,12 +61,17 @@ def export_csv(request: Request, user: User) -> Response:
     """Download the rows of the workbook's first sheet."""
     content = _write_csv(user, lists.parse_history_query(request).filters)
     first_chunk = next(content)
-    name = f"decisions-{datetime.now(UTC):%Y-%m-%d}.csv"
+    name = _name_file(user, "csv")
     return StreamingResponse(
         itertools.chain([first_chunk], content),
         media_type="text/csv",
         headers={"content-disposition": f'attachment; filename="{name}"'},
     )
+
+
+def _name_file(user: BaseUser, extension: str) -> str:
+    content = "decisions" if apiserver.may_access(user, "GET", "AUDIT_LOG", None) else "my-answers"
+    return f"{content}-{datetime.now(UTC):%Y-%m-%d}.{extension}"
 
 
 def _write_csv(user: BaseUser, filters: RequestFilters) -> Iterator[str]:
@@ -112,6 +119,8 @@ class _DecisionReader:
         self._user = user
         self._username = str(user.get_name())
         self._include_rows = include_rows
+        self._names = DisplayNames()
+        self._unlogged_tasks = list[tuple[str, str]]()
         self._request_count = 0
         self._undecided_count = 0
         self._checked_dags = set[str]()
@@ -122,13 +131,13 @@ class _DecisionReader:
         #: The decisions of tasks with several attempts, each of which the history may list.
         self._repeatable_entry_ids = set[int]()
 
-    def iter_batches(self, filters: RequestFilters) -> Iterator[Iterator[decisions.DecisionRow]]:
+    def iter_batches(self, filters: RequestFilters) -> Iterator[Iterator[Mapping[str, Any]]]:
         """Yield the rows of each batch. Read all of them before the next batch."""
         # A loop variable would keep a batch while the next is parsed, which causes full garbage collections.
         return map(self._iter_rows, history.iter_export_batches(self._user, filters))
 
-    def _iter_rows(self, batch: history.ExportBatch) -> Iterator[decisions.DecisionRow]:
-        self._authorize_dags({dag_id for dag_id, _ in batch.requests})
+    def _iter_rows(self, batch: history.ExportBatch) -> Iterator[Mapping[str, Any]]:
+        self._authorize_dags({key.dag_id for key, _ in batch.requests})
         log_entries = {
             entry.id: entry
             for _, entries in batch.requests
@@ -143,7 +152,7 @@ class _DecisionReader:
         written_ids = {entry.id for entry in visible_entries if entry.id in self._repeatable_entry_ids}
         effects_by_id = effects.resolve_effects(batch.task_entries)
         rows = decisions.iter_decision_rows(
-            new_entries, effects_by_id, self._restricted_dags, include_rows=self._include_rows
+            new_entries, effects_by_id, self._restricted_dags, self._names, include_rows=self._include_rows
         )
         for entry, row in rows:
             if row is not None:
@@ -156,9 +165,30 @@ class _DecisionReader:
         }
         self._request_count += len(batch.requests)
         decision_ids = written_ids | effects_by_id.keys()  # Those that are withheld are decisions too.
-        for _, request_entries in batch.requests:
-            if decision_ids.isdisjoint(entry.id for entry in request_entries):
-                self._undecided_count += 1
+        unlogged_keys = [
+            key
+            for key, request_entries in batch.requests
+            if decision_ids.isdisjoint(entry.id for entry in request_entries)
+        ]
+        self._undecided_count += sum(not key.has_row for key in unlogged_keys)
+        yield from self._iter_unlogged_rows([str(key.ti_id) for key in unlogged_keys if key.has_row])
+
+    def _iter_unlogged_rows(self, ti_ids: Sequence[str]) -> Iterator[Mapping[str, Any]]:
+        """Yield the answers that only Airflow has stored, such as those to standard operators."""
+        responses = [
+            (record, record.row.responded_by or {}) for record in load_records(ti_ids).values() if record.row
+        ]
+        # The row can have a display name.
+        accounts_by_id = accounts.find_accounts({str(user["id"]) for _, user in responses if user})
+        for record, user in responses:
+            is_own = bool(user) and str(user["id"]) == str(self._user.get_id())
+            if record.dag_id in self._audited_dags or (is_own and record.dag_id in self._restricted_dags):
+                account = accounts_by_id.get(str(user.get("id")))
+                if user:
+                    self._unlogged_tasks.append((record.dag_id, record.task_id))
+                yield decisions.build_row_from_record(
+                    record, account.username if account else user.get("name"), self._names
+                )
 
     def _authorize_dags(self, dag_ids: set[str]) -> None:
         if new_dags := dag_ids - self._checked_dags:
@@ -180,6 +210,6 @@ class _DecisionReader:
         warnings = [
             reading.describe_restricted_dags(self._restricted_dags),
             *reading.describe_unreadable_entries(self._unreadable_entries),
-            *decisions.find_export_gaps(self._user, filters),
+            *decisions.find_export_gaps(self._user, filters, self._unlogged_tasks),
         ]
         book.add_about_sheet(about, [text for text in warnings if text])

@@ -17,7 +17,7 @@ from airflow_handoff.hitl.delivery.links import build_request_query
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.presentation.status import CountedAnswer, Ending, Status, describe_ending
-from airflow_handoff.hitl.presentation.text import describe_run_trigger, reveal_invisible
+from airflow_handoff.hitl.presentation.text import describe_run_trigger, humanize_id, reveal_invisible
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import users
 from airflow_handoff.server.pages.html import (
@@ -63,6 +63,7 @@ from airflow_handoff.server.services.users.display_names import DisplayNames
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
 
+NO_ACCESS = "You do not have permission to see this request. Ask an administrator for access."
 _EXPLAINED_OUTCOMES = (
     "not_opened",
     "run_timed_out",
@@ -87,7 +88,6 @@ def iter_history_rows(
         task_key = closed.task_key
         stored_request = closed.stored
         row["record"] = stored_request and stored_request.record
-        row["partition_key"] = stored_request and stored_request.record.partition_key
         if stored_request and stored_request.record.row:
             record = stored_request.record
             row["subject"] = stored_request.record.row.subject
@@ -117,10 +117,11 @@ def find_history_url(request: Request) -> str | None:
 
 def render_record_page(request: Request, task_key: TaskKey, user: BaseUser) -> Response:
     """Render everything that the audit log has about a task instance's requests."""
-    if not apiserver.may_access(user, "GET", "HITL_DETAIL", task_key.dag_id):
-        raise ApiError(403, f"You may not read requests of the Dag {task_key.dag_id}.")
+    may_read = apiserver.may_access(user, "GET", "HITL_DETAIL", task_key.dag_id)
+    if not (may_read or reading.filter_deleted_dags(user, {task_key.dag_id})):
+        raise ApiError(403, NO_ACCESS)
     if not (recorded_requests := history.read_recorded_requests(user, task_key)):
-        raise ApiError(404, f"There is no record of {task_key}. Its Dag run may have been deleted.")
+        raise ApiError(404, "There is no record of this request. It may have been deleted.")
     current_record = records.read_request(*task_key)
     if current_record and _will_continue(current_record):
         pending_ids = attempts.read_attempt_ids_by_request([current_record])[current_record.ti_id][-1]
@@ -139,7 +140,7 @@ def render_record_page(request: Request, task_key: TaskKey, user: BaseUser) -> R
         "record.html",
         **users.build_header_context(user),
         task_key=task_key,
-        partition_key=current_record and current_record.partition_key,
+        source=current_record or task_key,
         names=names,
         sections=[
             _summarize_request(ClosedRequest(recorded, recorded.entries[-1].logged_at), names)
@@ -167,7 +168,7 @@ def _summarize_request(closed: ClosedRequest, names: DisplayNames) -> dict[str, 
     ending = _find_ending(recorded, closed.stored)
     return {
         "ending": ending,
-        "subject": (recorded.question and recorded.question.subject) or closed.task_key.task_id,
+        "subject": (recorded.question and recorded.question.subject) or humanize_id(closed.task_key.task_id),
         "task_key": closed.task_key,
         "requester": requester_name,
         "status": _describe_status(ending, names),
@@ -201,24 +202,15 @@ def _describe_status(ending: Ending, names: DisplayNames) -> Status:
 
 
 def _iter_notes(recorded: RecordedRequest, status: Status, names: DisplayNames) -> Iterator[str]:
-    """Yield the answers, reassignments and unreadable entries that the status line does not mention."""
-    answers = recorded.filter_entries(entries.Answer)
-    uncounted_ids = _find_uncounted_answers(recorded)
+    """Yield the answers of an undecided request, the reassignments and the unreadable entries."""
     is_timed_out = recorded.outcome is not None and recorded.outcome.timedout
-    is_decided = status.kind != "closed" and not is_timed_out
-    options = {tuple(entry.details.chosen_options or ()) for entry in answers}
-    earlier_ids = questions.find_answers_to_earlier_questions(recorded.entries)
-    if answers and (uncounted_ids or earlier_ids or len(options) > 1 or not is_decided):
-        revised_ids = find_revised_rejections(recorded.entries)
-        descriptions = []
-        for entry in answers:
-            description = f"{names[entry.owner or '']} {convert_log_entry(entry).describe_action(names)}"
-            if entry.id in earlier_ids - revised_ids and entry.details.question:
-                description += f" in answer to “{entry.details.question.subject}”"
-            if entry.id in uncounted_ids and entry.id not in revised_ids:
-                description += f" ({NOT_COUNTED})"
-            descriptions.append(description)
-        yield "Answers: " + ", ".join(descriptions)
+    answers = recorded.filter_entries(entries.Answer)
+    if answers and (status.kind == "closed" or is_timed_out):
+        actions = (
+            f"{names[entry.owner or '']} {convert_log_entry(entry).describe_action(names)}"
+            for entry in answers
+        )
+        yield "Answers: " + ", ".join(actions)
     for log_entry in recorded.filter_entries(entries.Reassigned):
         yield f"Reassigned to {names[str(log_entry.details.receiver)]} by {names[log_entry.owner or '']}"
     yield from map(reading.describe_unreadable_entry, recorded.filter_entries(entries.Unreadable))

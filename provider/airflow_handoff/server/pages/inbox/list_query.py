@@ -23,7 +23,7 @@ ORDERS: Mapping[Order, str] = {
     "oldest": "Oldest",
     "newest": "Newest",
     "deadline": "Due date",
-    "dag": "Dag",
+    "dag": "Process",
     "subject": "Title",
 }
 _SEARCH_FIELDS = ("dag", "run_id", "text", "approver")
@@ -66,7 +66,7 @@ class ListQuery:
         """The filters for the database query. May block on the database."""
         since, until = parse_date_range(self.since or "", self.until, self.zone)
         terms: Any = {name: getattr(self, name) for name in _SEARCH_FIELDS}
-        usernames = users.search_usernames(self.approver) if self.approver else ()
+        usernames = users.list_approver_names(self.approver) if self.approver else ()
         awaited_names = users.list_lowercase_aliases(self.assignee) if self.assignee else frozenset()
         return RequestFilters(
             **terms,
@@ -76,11 +76,6 @@ class ListQuery:
             since=since,
             until=until,
         )
-
-    @property
-    def is_filtered(self) -> bool:
-        """Whether the list can lack a later request of a run that waits for the user."""
-        return bool(self.text or self.assignee) or self.view == "votes"
 
     @property
     def offset(self) -> int:

@@ -21,7 +21,6 @@ from airflow_handoff.hitl.presentation.description import Description
 from airflow_handoff.hitl.presentation.rounds import describe_plain_rejection
 from airflow_handoff.server.caller import Client, User
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.models import Obstacle
 from airflow_handoff.server.pages import forms, progress, users
 from airflow_handoff.server.pages.html import (
     build_page_url,
@@ -31,10 +30,11 @@ from airflow_handoff.server.pages.html import (
     render_template,
 )
 from airflow_handoff.server.pages.inbox import batch, one_by_one, previews
-from airflow_handoff.server.pages.inbox.columns import choose_columns
+from airflow_handoff.server.pages.inbox.columns import choose_columns, describe_origins
 from airflow_handoff.server.pages.inbox.history import iter_history_rows as history_rows
 from airflow_handoff.server.pages.inbox.list_query import ORDERS, ListQuery, parse_list_query
 from airflow_handoff.server.pages.localization import read_browser_formats
+from airflow_handoff.server.pages.notices import Notice
 from airflow_handoff.server.pages.request.retry import Retry
 from airflow_handoff.server.pages.task_facts import describe_task_result, read_requester_names
 from airflow_handoff.server.pages.unsent.unsent_input import read_unsent_input
@@ -43,7 +43,7 @@ from airflow_handoff.server.services.audit import history
 from airflow_handoff.server.services.descriptions import read_descriptions
 from airflow_handoff.server.services.lists import inbox
 from airflow_handoff.server.services.lists.runs import read_outcomes
-from airflow_handoff.server.services.obstacles import find_obstacles
+from airflow_handoff.server.services.obstacles import Hold, find_obstacles
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users.access import ListViewer, Viewer
 from airflow_handoff.server.services.users.availability import Availability
@@ -59,7 +59,7 @@ TITLES: Mapping[inbox.View, str] = {
     "mine": "For me",
     "votes": "Partly approved",
     "all": "All",
-    "asked": "From my runs",
+    "asked": "Requested by me",
     "history": "History",
 }
 #: Searching older requests is slow on a large database, so users widen the range themselves.
@@ -81,13 +81,19 @@ def show_inbox(request: Request, user: User, sent: str = "", results: str = "", 
     """Show the pending requests, and the result of the user's previous action."""
     query = parse_list_query(request.query_params)
     summary = forms.decrypt_value(results, _get_batch_audience(user)) if results else None
-    notice = forms.read_notice(sent, user)
-    follow = progress.build_follow_links(request, user, notice, replace(query, page=1))
-    batch_summary = summary and batch.BatchSummary(*summary)
-    remainder = one_by_one.read_remainder(rest, user)
-    return _render_list(
-        request, user, query, notice=notice, follow=follow, results=batch_summary, remainder=remainder
-    )
+    confirmation = forms.read_notice(sent, user)
+    content: dict[str, Any] = {"remainder": one_by_one.read_remainder(rest, user)}
+    if confirmation:
+        content["notice"] = Notice.from_confirmation(confirmation)
+        content["sent_key"] = confirmation.get("forget")
+        content["follow"] = progress.build_follow_links(request, confirmation, replace(query, page=1))
+    if summary:
+        content |= _describe_batch(batch.BatchSummary(*summary))
+    return _render_list(request, user, query, **content)
+
+
+def _describe_batch(summary: batch.BatchSummary) -> dict[str, Any]:
+    return {"notice": summary.build_notice(), "chosen_option": summary.option, "is_after_batch": True}
 
 
 @router.get("/history")
@@ -119,12 +125,13 @@ def _render_list(request: Request, user: BaseUser, query: ListQuery, **content: 
         content |= _build_history_content(request, user, query)
     else:
         page = _load_request_page(user, query)
-        obstacles = _find_page_obstacles(page)
+        names = DisplayNames(user)
+        obstacles = _find_page_obstacles(page, names)
         descriptions = read_descriptions(page.requests)
         content["list_version"] = _hash_request_page(page, descriptions, obstacles)
         if request.headers.get(_VERSION_HEADER) == content["list_version"]:
             return Response(status_code=204)
-        content |= _build_inbox_content(request, user, query, page, descriptions, obstacles)
+        content |= _build_inbox_content(request, user, query, page, descriptions, obstacles, names)
     status = 400 if content.get("invalid") else 200
     return render_page(
         request,
@@ -135,6 +142,7 @@ def _render_list(request: Request, user: BaseUser, query: ListQuery, **content: 
         orders=ORDERS,
         query=query,
         columns=choose_columns(content["rows"], query.view),
+        origins=describe_origins(content["rows"], read_browser_formats(request)),
         first=query.offset + 1,
         mark=forms.create_csrf_token(_get_batch_audience(user)),
         **content,
@@ -145,7 +153,7 @@ def _build_history_content(request: Request, user: BaseUser, query: ListQuery) -
     try:
         filters = query.filters
     except ApiError as error:
-        return {"rows": [], "total": 0, "invalid": True, "notice": {"kind": "bad", "title": error.detail}}
+        return {"rows": [], "total": 0, "invalid": True, "notice": Notice("bad", error.detail)}
     page = history.list_closed_requests(user, filters, query.order, query.per_page, query.offset)
     return {
         "rows": list(history_rows(request, page.requests, DisplayNames(user), query)),
@@ -155,17 +163,17 @@ def _build_history_content(request: Request, user: BaseUser, query: ListQuery) -
     }
 
 
-def _find_page_obstacles(page: inbox.RequestPage) -> list[list[Obstacle]]:
+def _find_page_obstacles(page: inbox.RequestPage, names: DisplayNames) -> list[list[Hold]]:
     now = datetime.now(UTC)
     availability = Availability()
     availability.load_accounts(
         user for request in page.requests for user in request.list_current_assignees(now)
     )
-    return [find_obstacles(request, availability) for request in page.requests]
+    return [find_obstacles(request, availability, format_name=names.format_name) for request in page.requests]
 
 
 def _hash_request_page(
-    page: inbox.RequestPage, descriptions: Sequence[Description], obstacles: Sequence[Sequence[Obstacle]]
+    page: inbox.RequestPage, descriptions: Sequence[Description], obstacles: Sequence[Sequence[Hold]]
 ) -> str:
     """Return a value that changes with the listed requests, their questions and their statuses."""
     versions = [
@@ -190,7 +198,8 @@ def _build_inbox_content(
     query: ListQuery,
     page: inbox.RequestPage,
     descriptions: Sequence[Description],
-    obstacles: Sequence[Sequence[Obstacle]],
+    obstacles: Sequence[Sequence[Hold]],
+    names: DisplayNames,
 ) -> dict[str, Any]:
     first_position = query.offset + 1
     counted_query = query.count_left(page.list_length)
@@ -203,7 +212,6 @@ def _build_inbox_content(
     viewer.assume_permission(
         filter_permitted_dags(user, dag_ids, inbox.READ_PERMISSION, inbox.ANSWER_PERMISSION)
     )
-    names = DisplayNames(user)
     requesters = read_requester_names(page.requests)
     names.load_names(set(requesters).union(*(description.list_user_names() for description in descriptions)))
     for index, stored_request in enumerate(page.requests):
@@ -213,7 +221,7 @@ def _build_inbox_content(
         )
         row |= {"url": build_page_url(request, stored_request.record), "requester": names[requesters[index]]}
         if is_selectable:
-            row |= _build_selection_fields(stored_request, description, viewer, formats)
+            row |= _build_selection_fields(stored_request, description, viewer, formats, names)
             row["url"] += f"&{counted_query.encode_position(page=first_position + index)}"
         elif stored_request.record.row and stored_request.record.row.responded_at and description.ending:
             outcome = outcomes.get(stored_request.record.ti_id)
@@ -239,22 +247,21 @@ def _build_row(
     request: StoredRequest,
     description: Description,
     formats: Formats,
-    obstacles: Sequence[Obstacle],
+    obstacles: Sequence[Hold],
     names: DisplayNames,
 ) -> dict[str, Any]:
-    status = description.describe_status(names.format_name)
+    status = description.describe_waiting(names.format_name)
     state = request.state
-    warnings = [obstacle.title for obstacle in obstacles]
+    warnings = list(dict.fromkeys(obstacle.headline for obstacle in obstacles))
     row = {
         "record": request.record,
         "warnings": warnings,
         "notes": [
-            f"{obstacle.detail} {obstacle.remedy}" for obstacle in obstacles if obstacle.code == "no_quorum"
+            obstacle.explanation for obstacle in obstacles if obstacle.code in ("no_quorum", "no_assignee")
         ],
         "subject": request.question.subject,
         "task_key": request.task_key,
         "key": request.record.ti_id,
-        "partition_key": request.record.partition_key,
         "asked_at": description.asked_at,
         "table": previews.describe_table(description.table, formats),
         "status": status,
@@ -273,9 +280,9 @@ def _build_row(
 
 
 def _build_selection_fields(
-    request: StoredRequest, description: Description, viewer: Viewer, formats: Formats
+    request: StoredRequest, description: Description, viewer: Viewer, formats: Formats, names: DisplayNames
 ) -> dict[str, Any]:
-    restriction = find_restriction(request, viewer)
+    restriction = find_restriction(request, viewer, names.format_name)
     reason = description.find_review_reason(to_respondent(viewer.user))
     is_denied = set(restriction.options) >= set(request.question.options)
     return {
@@ -299,6 +306,7 @@ async def answer_many(request: Request, user: User, airflow: Client) -> Response
         form_data,
         user,
         airflow,
+        read_browser_formats(request),
         lambda stored_request: (
             f"{build_page_url(request, stored_request.record)}&{query.encode_position(page=1)}"
         ),
@@ -316,7 +324,7 @@ async def answer_many(request: Request, user: User, airflow: Client) -> Response
     selected = {checkbox_value for checkbox_value, result in results.items() if result.lacks_comment}
     if (unsent or selected) and not delayed_values:  # These are too long for the URL of a redirect.
         return await run_in_threadpool(
-            _render_list, request, user, query, results=summary, unsent=unsent, selected=selected
+            _render_list, request, user, query, unsent=unsent, selected=selected, **_describe_batch(summary)
         )
     if not delayed_values:
         return RedirectResponse(f"{url}&results={encrypted_summary}", 303)
@@ -326,10 +334,8 @@ async def answer_many(request: Request, user: User, airflow: Client) -> Response
     if len(delayed_values) > 1:
         title = f"{len(delayed_values)} answers are not saved yet."
     retry = Retry(title, results[delayed_values[0]].text, url, fields)
-    partial_summary = summary if summary.saved or summary.errors or summary.skipped else None
-    response = await run_in_threadpool(
-        _render_list, request, user, query, retry=retry, results=partial_summary
-    )
+    partial_results = _describe_batch(summary) if summary.saved or summary.errors or summary.skipped else {}
+    response = await run_in_threadpool(_render_list, request, user, query, retry=retry, **partial_results)
     response.status_code = 425
     return response
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -15,7 +14,7 @@ from airflow_handoff.hitl.presentation.description import Description
 from airflow_handoff.hitl.presentation.earlier_attempts import EarlierDecision
 from airflow_handoff.hitl.question import REJECT
 from airflow_handoff.server.pages.html import build_page_query
-from airflow_handoff.server.services.outlook import Outlook
+from airflow_handoff.server.services.outlook import Outlook, name_steps
 from airflow_handoff.server.services.tasks import graphs
 from airflow_handoff.server.services.users.display_names import DisplayNames
 
@@ -68,23 +67,21 @@ def _describe_finished_work(record: RequestRecord, decision: EarlierDecision) ->
     own_tasks = []
     tasks_of_any_item = set()
     for task_id, map_index in attempts.read_successful_instances(record, node.children):
-        label = f"{task_id}[{map_index}]" if map_index >= 0 else task_id
+        name = name_steps(graph)[task_id]
+        label = f"{name} (item {map_index + 1})" if map_index >= 0 else name
         if map_index < 0 or record.map_index < 0:
             own_tasks.append(label)
         elif graph.nodes[task_id].has_same_groups(node) and not decision.has_other_content:
             if map_index == record.map_index:
                 own_tasks.append(label)
         elif REJECT not in decision.ending.options:
-            tasks_of_any_item.add(task_id)
+            tasks_of_any_item.add(name)
     sentences = []
     if own_tasks:
-        sentences.append(f"The {_name_tasks(own_tasks)} had already succeeded.")
+        sentences.append(
+            f"Already done, and may be repeated: {abbreviate_names(own_tasks, _MAX_LISTED_TASKS)}."
+        )
     if tasks_of_any_item:
-        tasks = _name_tasks(sorted(tasks_of_any_item))
-        sentences.append(f"The {tasks} ran for at least one item, which may or may not be this one.")
+        tasks = abbreviate_names(sorted(tasks_of_any_item), _MAX_LISTED_TASKS)
+        sentences.append(f"Already done for at least one item, which may or may not be this one: {tasks}.")
     return " ".join(sentences)
-
-
-def _name_tasks(names: Sequence[str]) -> str:
-    noun = "task" if len(names) == 1 else "tasks"
-    return f"{noun} {abbreviate_names(names, _MAX_LISTED_TASKS)}"

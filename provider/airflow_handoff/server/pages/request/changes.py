@@ -38,7 +38,7 @@ def read_change(task_key: records.TaskKey, shown_version: str) -> PollResponse:
     if request.status is RequestStatus.OVER or request.is_withdrawn:
         return PollResponse("This request has closed.", is_final=True)
     if request.status is RequestStatus.NOT_ASKED:
-        return PollResponse("The task of this request was cleared or is being retried.")
+        return PollResponse("This request was restarted, and will be asked again.")
     if request.is_being_revised:
         return PollResponse("Changes were requested, so a new draft is being prepared.")
     if request.has_defaults_applied:

@@ -43,6 +43,8 @@ MAX_ROWS = 1_000
 _LONG_TEXT_CHARS = 200
 #: A long run of text without a symbol for a hidden character.
 _ORDINARY_TEXT = re.compile(r"([^][␣⇥↵]{12})[^][␣⇥↵]{8,}([^][␣⇥↵]{12})")
+#: How a task stores the reason why it has refused a value.
+
 _DATE = r"\d{4}-\d\d-\d\d"
 _TIME = r"\d\d:\d\d(:\d\d)?"
 _PICKER_PATTERNS = {"date": _DATE, "time": _TIME, "datetime-local": f"{_DATE}T{_TIME}"}
@@ -231,6 +233,10 @@ class Control:
         """Return the innermost control for a location in the value."""
         return self
 
+    def add_error(self, path: Path, message: str) -> None:
+        """Record an error. *path* is the last step to the wrong part of the value."""
+        self.errors.append(message)
+
     def iter_inputs(self) -> Iterator[tuple[str, str]]:
         """Yield the names and values that a browser would submit for this control alone."""
         return ((self.id, text) for text in self.texts)
@@ -306,14 +312,27 @@ class ScalarListControl(Control):
         values_by_text = {
             item_type.format_for_input(value, self.formats): value for value in self.current or ()
         }
-        lines = (line for text in self.texts for line in text.split("\n") if line.strip())
         values = []
-        for line in lines:
-            if line in values_by_text:
-                values.append(values_by_text[line])
-            else:
-                values.append(item_type.parse(line.strip(), self.formats))
+        for number, line in self._list_lines():
+            try:
+                is_unchanged = line in values_by_text
+                values.append(
+                    values_by_text[line] if is_unchanged else item_type.parse(line.strip(), self.formats)
+                )
+            except InvalidInput as error:
+                raise InvalidInput(f"Line {number}: {error}") from None
         return values
+
+    def _list_lines(self) -> list[tuple[int, str]]:
+        lines = (line for text in self.texts for line in text.split("\n"))
+        return [(number, line) for number, line in enumerate(lines, 1) if line.strip()]
+
+    def add_error(self, path: Path, message: str) -> None:
+        """Name the line of an item."""
+        lines = self._list_lines()
+        if self.widget == "lines" and path and isinstance(index := path[0], int) and index < len(lines):
+            message = f"Line {lines[index][0]}: {message}"
+        self.errors.append(message)
 
 
 class FileControl(Control):
@@ -544,7 +563,7 @@ class TextListControl(TableControl):
     """A list of texts that wrap, so that one line for each would not show where an item ends."""
 
     def load_form_data(self, form_data: QueryParams) -> None:
-        """Also accept one item per line, which the pages and the drafts of earlier releases have."""
+        """Also accept one item per line, which the pages and the unsent input of earlier releases have."""
         if self.id not in form_data:
             super().load_form_data(form_data)
             return
@@ -625,6 +644,16 @@ def _iter_file_fields(controls: Mapping[str, Control], prefix: str = "") -> Iter
             yield from _iter_file_fields(control.children, f"{prefix}{name}.")
 
 
+def _add_example(spec: FormField, control: Control) -> FormField:
+    """Let the default of a field explain its pattern, if it is acceptable and no secret."""
+    has_example = "pattern" not in spec.schema or "examples" in spec.schema
+    if has_example or control.is_secret or control.is_password or not spec.value:
+        return spec
+    if any(find_input_errors(spec, spec.value)):
+        return spec
+    return replace(spec, schema={**spec.schema, "examples": [spec.value]})
+
+
 class Form:
     """The controls for the fields of a request, optionally filled in with a submission."""
 
@@ -681,9 +710,9 @@ class Form:
             value = control.parse_value()
             if any(part.errors for part in control.walk()):
                 continue
-            errors = list(find_input_errors(self.fields[name], value, self.formats))
+            errors = list(find_input_errors(_add_example(self.fields[name], control), value, self.formats))
             for path, message in errors:
-                control.find_control(path).errors.append(capitalize_first(message))
+                control.find_control(path).add_error(path[-1:], capitalize_first(message))
             if not errors:
                 valid_values[name] = value
         return valid_values

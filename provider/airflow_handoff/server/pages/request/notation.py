@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from airflow_handoff.hitl.fields import FieldType, Formats
-from airflow_handoff.hitl.fields.base import Choice
+from airflow_handoff.hitl.fields.base import Choice, format_file
 from airflow_handoff.hitl.fields.containers import ListType
 from airflow_handoff.hitl.fields.files import parse_control_text
 from airflow_handoff.hitl.fields.temporal import Date, DateTime, Time
@@ -38,7 +38,11 @@ class Notation(NamedTuple):
         if self.control == "boolean":
             return ["checked" if texts else "not checked"]
         if self.control == "file":
-            return [upload.label for upload in map(parse_control_text, texts) if upload]
+            return [
+                format_file(file.model_dump(), formats) or ""
+                for file in map(parse_control_text, texts)
+                if file
+            ]
         if self.control == "choice":
             return [self.labels.get(text) or _format_choice(text) for text in texts]
         if kind := _PICKER_TYPES.get(self.control):

@@ -1,4 +1,4 @@
-"""Tell users what was approved, whether their answer has counted, and who is next. Blocks on the database."""
+"""Tell users what was approved and whether they are done. Blocks on the database."""
 
 from __future__ import annotations
 
@@ -9,14 +9,17 @@ from airflow_handoff._store import records
 from airflow_handoff._utils.text import shorten_text
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.numbers import format_count, format_row_count
+from airflow_handoff.hitl.presentation.description import Description
 from airflow_handoff.hitl.presentation.rounds import REQUESTED_CHANGES
 from airflow_handoff.hitl.presentation.status import Status, classify_answer, describe_choice
 from airflow_handoff.hitl.question import APPROVE, FINAL_KEY, REJECT, Respondent
 from airflow_handoff.hitl.tables.review import Patch, TableReview
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.pages.notices import Notice
 from airflow_handoff.server.pages.table import index, sums
 from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.descriptions import read_description
-from airflow_handoff.server.services.request import StoredRequest
+from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.users.display_names import DisplayNames
 from airflow_handoff.server.services.users.identity import to_respondent
 
@@ -25,11 +28,19 @@ if TYPE_CHECKING:
     from airflow_handoff.server.services.users.identity import SignedUser
 
 
-class Receipt(NamedTuple):
+SAVED = "Answer saved."
+_DONE = "Nothing more is needed from you."
+_CHECKING = (
+    "Your values are being checked. You can leave; if one needs correcting, "
+    "the request returns to your inbox."
+)
+_REVISING = "Your part is done. The request returns to your inbox with the next draft."
+
+
+class TableOutcome(NamedTuple):
     """What has become of a table."""
 
     title: str
-    text: str = ""
     totals: Sequence[sums.FormattedSum] = ()
 
 
@@ -66,10 +77,16 @@ def describe_released_rows(review: TableReview, patch: Patch, formats: Formats) 
     return text
 
 
-def describe_next_approvers(request: StoredRequest) -> str:
-    """Return who must answer once the latest vote has counted, or an empty string if no one must."""
-    status = read_description(request).describe_status(DisplayNames().format_name)
-    return f"{status.text.removesuffix('.')}." if status.kind == "pending" else ""
+def is_being_checked(request: StoredRequest, user: BaseUser | SignedUser) -> bool:
+    """Return whether the task may still refuse the values of the user's answer."""
+    row = request.record.row
+    is_unprocessed = request.status not in (RequestStatus.OVER, RequestStatus.NOT_ASKED)
+    return bool(
+        row
+        and is_unprocessed
+        and has_latest_answer(request, user)
+        and needs_validation(request, row.chosen_options)
+    )
 
 
 def _describe_action(request: StoredRequest, options: Sequence[str], *, is_final: bool = False) -> str:
@@ -82,16 +99,54 @@ def _describe_action(request: StoredRequest, options: Sequence[str], *, is_final
     return "answered" if len(request.question.options) == 1 else f"{action} for"
 
 
-def describe_answer(request: StoredRequest, options: Sequence[str]) -> str:
-    """Name what the user has just answered."""
-    subject = shorten_text(request.question.subject, 120)
-    if needs_validation(request, options):
-        return f"Your answer to “{subject}” counts once its values have been validated."
-    return f"You {_describe_action(request, options)} “{subject}”"
+def _describe_remainder(
+    request: StoredRequest, description: Description, user: BaseUser | SignedUser, names: DisplayNames
+) -> str:
+    """Say whether the user is done."""
+    status = description.describe_waiting(names.format_name)
+    waiting = f"{status.text.removesuffix('.')}." if status.kind == "pending" else ""
+    if is_being_checked(request, user):
+        return f"{_CHECKING} {waiting}".strip()
+    if waiting:
+        return f"Your part is done. {waiting}"
+    return _REVISING if request.is_being_revised else _DONE
 
 
-def confirm_answer(request: StoredRequest, answer: Submission, formats: Formats) -> str:
-    """Complete the sentence "Answer saved:", for a page that may not show the request.
+def build_receipt(
+    request: StoredRequest,
+    description: Description,
+    user: BaseUser | SignedUser,
+    names: DisplayNames,
+    rows: str = "",
+) -> Notice | None:
+    """Return the receipt for the user's answer, if the request has one of theirs.
+
+    :param request: The request as it is stored, without counting the vote in its row.
+    :param rows: The rows that an approval releases, if the request has a table.
+    """
+    respondent = to_respondent(user, request.question.assigned_users)
+    own_names = {*respondent.known_by, str(user.get_name())}
+    replies = [reply for reply in description.replies if reply.name in own_names]
+    row = request.record.row
+    is_latest = row is not None and has_latest_answer(request, user)
+    status = description.describe_status(names.format_name)
+    if not (replies or is_latest) or (status.kind == "closed" and not request.is_being_revised):
+        return None
+    options = row.chosen_options if row and is_latest else replies[-1].options
+    vote = description.state.find_vote(respondent) if description.state else None
+    is_final = status.kind == "rejected" or bool(vote and vote.final)
+    subject = rows if rows and APPROVE in options else "this"
+    title = f"You {_describe_action(request, options, is_final=is_final)} {subject}"
+    if replies and replies[-1].on_behalf_of:
+        title += f" for {names[replies[-1].on_behalf_of]}"
+    text = _describe_remainder(request, description, user, names)
+    if status.kind in ("approved", "rejected") and status.kind != classify_answer(options):
+        text = f"{status.text}. {text}"
+    return Notice("good", f"{title}.", text, id="receipt")
+
+
+def confirm_answer(request: StoredRequest, answer: Submission, formats: Formats) -> Notice:
+    """Return the receipt for an answer that was just saved, for a page that may not show the request.
 
     :param request: The request before that answer.
     """
@@ -102,46 +157,36 @@ def confirm_answer(request: StoredRequest, answer: Submission, formats: Formats)
         patch = Patch.from_form_values(answer.params_input)
         subject = f"{describe_released_rows(rows.review, patch, formats)} of {subject}"
     action = _describe_action(request, options, is_final=FINAL_KEY in answer.params_input)
-    sentence = f"you {action} {subject}"
-    if APPROVE in options and needs_validation(request, options):
-        sentence += ", which counts if its values are valid"
-    record = records.read_attempt(request.record.ti_id)
-    if record is not None:
+    text = ""
+    if record := records.read_attempt(request.record.ti_id):
         current_request = StoredRequest.from_record_ignoring_errors(record)
-        if has_answered(current_request, answer.user) and (
-            waiting := describe_next_approvers(current_request)
-        ):
-            return f"{sentence}. {waiting}"
-    return f"{sentence}."
+        if has_answered(current_request, answer.user):
+            description = read_description(current_request)
+            text = _describe_remainder(current_request, description, answer.user, DisplayNames())
+    return Notice("good", f"{SAVED} You {action} {subject}.", text)
 
 
-def build_receipt(
-    request: StoredRequest,
-    status: Status,
-    user: BaseUser | SignedUser,
-    rows: index.PatchedRows,
-    formats: Formats,
-    *,
-    is_counting: bool,
-) -> Receipt | None:
-    """Describe the outcome of a table, or the user's approval while there is none.
+def explain_error(error: ApiError, names: DisplayNames) -> str:
+    """Return why an answer was not saved, without the IDs and the logins of an endpoint's message."""
+    if answered_by := error.extra_fields.get("answered_by"):
+        return f"This request has already been answered by {names[answered_by]}."
+    if error.code in ("paused", "dag_gone"):
+        return "This request is on hold. Answer again once an administrator has resumed it."
+    if error.code == "asked_again":
+        return "This request has changed since you opened it. Review it again."
+    return error.detail
 
-    :param is_counting: Whether the task has yet to count the user's vote.
-    """
+
+def describe_table(
+    request: StoredRequest, status: Status, rows: index.PatchedRows, formats: Formats, *, has_receipt: bool
+) -> TableOutcome | None:
+    """Describe the outcome of a table, or the sums that the user has approved while there is none."""
     if status.kind == "rejected":
-        return Receipt("No rows were released.")
-    vote = request.state.find_vote(to_respondent(user)) if request.state else None
-    is_unchecked = status.kind == "checking" and is_counting
-    has_approved = status.kind == "pending" and vote is not None and vote.approved
-    if not (status.kind == "approved" or is_unchecked or has_approved):
+        return TableOutcome("No rows were released.")
+    if status.kind != "approved" and not has_receipt:
         return None
-    released_rows = describe_released_rows(rows.review, rows.patch, formats)
     totals = sums.format_sums(rows, sums.sum_released_rows(rows, range(len(rows.index.keys))), formats)
-    if status.kind == "approved":
-        action = "Released" if request.record.state == "success" else "Approved"
-        return Receipt(f"{action} {released_rows}.", totals=totals)
-    effect = "Your approval has counted."
-    if is_counting:
-        effect = "Your approval is saved, and has not been counted yet."
-    next_approvers = describe_next_approvers(request) or "No other approval is needed."
-    return Receipt(f"You approved {released_rows}.", f"{effect} {next_approvers}", totals)
+    if status.kind != "approved":
+        return TableOutcome("", totals)
+    action = "Released" if request.record.state == "success" else "Approved"
+    return TableOutcome(f"{action} {describe_released_rows(rows.review, rows.patch, formats)}.", totals)

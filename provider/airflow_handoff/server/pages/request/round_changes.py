@@ -221,9 +221,18 @@ def _list_passed_edits(state: RequestState, formats: Formats) -> list[tuple[str,
         return []
     old_values = {name: old for name, (old, _) in vote.changed.items()}
     draft = get_default_values(state.question.form)
-    new_values = {name: new for name, (_, new) in vote.changed.items() if new != draft.get(name)}
+    if state.result is not None and state.result.value is not None:  # The last round's form had its fields.
+        draft = _split_result(state.result.value) | draft
+    new_values = {name: new for name, (_, new) in vote.changed.items() if not _has_edit(draft.get(name), new)}
     changes = format_changes(state.question.form, old_values, new_values, formats)
     return [(vote.respondent.name, change) for change in changes]
+
+
+def _has_edit(value: object, edit: object) -> bool:
+    """Return whether a draft's value is the edited one. A browser may have changed its line endings."""
+    if isinstance(value, str) and isinstance(edit, str):
+        return value.split() == edit.split()
+    return value == edit
 
 
 def _split_result(shown_json: str) -> dict[str, Any]:

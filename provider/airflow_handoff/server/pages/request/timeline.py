@@ -55,8 +55,9 @@ ChangeDescriber = Callable[[Mapping[str, Any]], Sequence[CorrectionText]]
 #: The notes of a vote that is not part of the outcome.
 NOT_COUNTED = "not counted"
 ASKED_AGAIN = "asked again after a change"
+_NOT_SAVED = "not saved"
 _WITHHELD_MESSAGE = (
-    "Other users' comments and changes in earlier attempts require permission to read audit logs."
+    "Other users' comments and changes in earlier requests require permission to read audit logs."
 )
 
 
@@ -73,7 +74,7 @@ class TimelineEntry:
     comment: str | None = None
     changes: Sequence[CorrectionText] = ()
     notes: Sequence[str] = ()
-    #: The other users that *action* ends with, each after a phrase such as "on behalf of".
+    #: The other users that *action* ends with, each after a phrase such as "for".
     other_users: Sequence[tuple[str, str]] = ()
     #: When an answer was sent, if it was saved noticeably later.
     sent_at: datetime | None = None
@@ -90,6 +91,16 @@ class TimelineEntry:
     user_id: str | None = None
     #: The question of an answer, if it has been replaced.
     question: EarlierQuestion | None = None
+    #: Whether it is an answer from before a retry or a clear.
+    is_earlier: bool = False
+
+    @property
+    def remarks(self) -> list[str]:
+        """What approvers need of the *notes*."""
+        remarks = [note for note in self.notes if note in (ASKED_AGAIN, _NOT_SAVED)]
+        if self.is_void and not remarks:
+            remarks.append("no longer applies")
+        return [*remarks, "earlier request"] if self.is_earlier else remarks
 
     @property
     def kind(self) -> str:
@@ -183,12 +194,7 @@ def build_answer_timeline(
     outcome: Outcome = {}
     if request.status is not RequestStatus.OPEN:
         outcome = read_outcomes([request]).get(record.ti_id, {})
-    # Users can edit the outcome XCom, so it only annotates entries of the audit log.
-    describe_changes = _build_change_describer(request, log_entries, outcome, formats)
-    visible_answers = _list_visible_answers(request, describe_changes)
-    recorded_votes = list(_convert_stored_votes(outcome, describe_changes))
     annotator = _AnswerAnnotator(request, log_entries)
-    is_auditor = user is not None and apiserver.may_access(user, "GET", "AUDIT_LOG", record.dag_id)
     entries = list(_iter_other_events(log_entries, user))
     if is_complete:
         entries += _list_reminders(request, outcome)
@@ -197,30 +203,68 @@ def build_answer_timeline(
         entries += _list_unsaved_answers(all_entries, annotator.current_attempt_ids)
     if is_complete and user is not None:
         entries += list_earlier_timeouts(log_entries, formats)
-    question_number = request.question_number if request.is_pending and request.state else None
-    earlier_ids = questions.find_answers_to_earlier_questions(log_entries, question_number)
-    withheld_message = None
-    for log_entry in audit_log.filter_by_kind(log_entries, kinds.Answer):
-        visible_match = _pop_match(visible_answers, log_entry)
-        match = _pop_match(recorded_votes, log_entry) or visible_match
-        is_own = user is not None and log_entry.owner == user.get_name()
+    answers = _AnswerList(request, log_entries, outcome, annotator, formats, user)
+    entries += answers.list_entries()
+    return sort_by_time(entries), _WITHHELD_MESSAGE if answers.has_withheld else None
+
+
+class _AnswerList:
+    """Merges the answers in the audit log with those of the request, as far as one reader may see them."""
+
+    def __init__(
+        self,
+        request: StoredRequest,
+        log_entries: Sequence[AnyLogEntry],
+        outcome: Outcome,
+        annotator: _AnswerAnnotator,
+        formats: Formats,
+        user: BaseUser | None,
+    ) -> None:
+        self._log_entries = log_entries
+        self._annotator = annotator
+        self._formats = formats
+        self._user = user
+        self._is_auditor = user is not None and apiserver.may_access(
+            user, "GET", "AUDIT_LOG", request.record.dag_id
+        )
+        # Users can edit the outcome XCom, so it only annotates entries of the audit log.
+        self._describe_changes = _build_change_describer(request, log_entries, outcome, formats)
+        self._visible_answers = _list_visible_answers(request, self._describe_changes)
+        self._recorded_votes = list(_convert_stored_votes(outcome, self._describe_changes))
+        question_number = request.question_number if request.is_pending and request.state else None
+        self._earlier_ids = questions.find_answers_to_earlier_questions(log_entries, question_number)
+        self.has_withheld = False
+
+    def list_entries(self) -> list[TimelineEntry]:
+        """Return each answer once. Call this only once."""
+        logged = [self._convert(entry) for entry in audit_log.filter_by_kind(self._log_entries, kinds.Answer)]
+        return [*filter(None, logged), *self._visible_answers]
+
+    def _convert(self, log_entry: LogEntry[kinds.Answer]) -> TimelineEntry | None:
+        user = self._user
+        visible_match = _pop_match(self._visible_answers, log_entry)
+        match = _pop_match(self._recorded_votes, log_entry) or visible_match
+        shows_input = self._is_auditor or (user is not None and log_entry.owner == user.get_name())
         entry = convert_log_entry(log_entry)
-        if log_entry.id in earlier_ids and user is not None:  # A signed link is for one question.
-            entry = replace(
-                entry,
-                question=describe_question(log_entry.details, formats, shows_input=is_auditor or is_own),
+        if log_entry.id in self._earlier_ids and user is not None:  # A signed link is for one question.
+            question = describe_question(log_entry.details, self._formats, shows_input=shows_input)
+            entry = replace(entry, question=question)
+        if match or shows_input or self._annotator.is_current_vote(log_entry):
+            changes = _describe_corrections(
+                log_entry, (match, visible_match), self._describe_changes, self._formats
             )
-        if match or annotator.is_current_vote(log_entry) or is_auditor or is_own:
-            changes = _describe_corrections(log_entry, (match, visible_match), describe_changes, formats)
             entry = replace(entry, changes=changes)
         elif user is not None:  # The record shows them as much.
             entry = replace(entry, comment=None, notes=())
-            withheld_message = _WITHHELD_MESSAGE
+            self.has_withheld = True
         else:
-            continue
-        notes = [*entry.notes, *annotator.list_notes(log_entry, match)]
-        entries.append(replace(entry, notes=notes, is_void=annotator.is_void(log_entry, match)))
-    return sort_by_time([*entries, *visible_answers]), withheld_message
+            return None
+        return replace(
+            entry,
+            notes=[*entry.notes, *self._annotator.list_notes(log_entry, match)],
+            is_void=self._annotator.is_void(log_entry, match),
+            is_earlier=log_entry.details.ti_id not in self._annotator.current_attempt_ids,
+        )
 
 
 def _list_reminders(request: StoredRequest, outcome: Outcome) -> list[TimelineEntry]:
@@ -233,10 +277,8 @@ def _list_reminders(request: StoredRequest, outcome: Outcome) -> list[TimelineEn
     except ValidationError:
         return []
     if len(times) > _MAX_SEPARATE_REMINDERS:
-        return [
-            TimelineEntry(times[-1], "The task", f"sent {len(times)} reminders", earlier_times=times[:-1])
-        ]
-    return [TimelineEntry(sent_at, "The task", "sent a reminder") for sent_at in times]
+        return [TimelineEntry(times[-1], "Airflow", f"sent {len(times)} reminders", earlier_times=times[:-1])]
+    return [TimelineEntry(sent_at, "Airflow", "sent a reminder") for sent_at in times]
 
 
 def _list_escalations(request: StoredRequest, outcome: Outcome) -> list[TimelineEntry]:
@@ -265,7 +307,7 @@ def _list_task_endings(request: StoredRequest, log_entries: Sequence[AnyLogEntry
         if details.timedout and not (row and row.responded_at):
             entries.append(TimelineEntry(log_entry.logged_at, "The request", "timed out"))
         elif details.outcome == "superseded":
-            entries.append(TimelineEntry(log_entry.logged_at, "The request", "was superseded by a newer run"))
+            entries.append(TimelineEntry(log_entry.logged_at, "The request", "was superseded by a newer one"))
     return entries[-1:]
 
 
@@ -292,9 +334,7 @@ def _list_unsaved_answers(log_entries: Sequence[AnyLogEntry], attempt_ids: set[s
             continue
         action = "tried to withdraw the request" if is_withdrawal else "tried to answer"
         sent_at = ticket.details.arrived_at or ticket.logged_at
-        entries[ticket.owner, action] = TimelineEntry(
-            sent_at, ticket.owner or "", action, notes=["not saved"]
-        )
+        entries[ticket.owner, action] = TimelineEntry(sent_at, ticket.owner or "", action, notes=[_NOT_SAVED])
     return list(entries.values())
 
 
@@ -398,7 +438,7 @@ def describe_logged_action(log_entry: AnyLogEntry) -> str:
         case kinds.Withdrawn():
             return "withdrew the request"
         case kinds.Marked():
-            return "marked the task as successful"
+            return "marked this as successful"
         case kinds.Reassigned(delegator=delegator, receiver=receiver):
             return "took back the reassignment" if receiver == delegator else "reassigned"
         case kinds.Unreadable():
@@ -430,7 +470,7 @@ def _add_answer_details(entry: TimelineEntry, answer: kinds.Answer, answered_at:
         notes.append(f"via {channels.describe_channel(answer.channel)}")
     other_users = []
     if answer.on_behalf_of:
-        other_users.append(("on behalf of", answer.on_behalf_of.name))
+        other_users.append(("for", answer.on_behalf_of.name))
     sent_at = None
     if answer.arrived_at is not None and answered_at - answer.arrived_at > _NOTICEABLE_DELAY:
         sent_at = answer.arrived_at
@@ -479,13 +519,16 @@ def _list_visible_answers(request: StoredRequest, describe_changes: ChangeDescri
             name = refusal.respondent.name if refusal.respondent else "A user"
             reasons = " ".join(refusal.reasons)
             entries.append(
-                TimelineEntry(refusal.at, name, "sent an invalid answer", reasons, is_invalid=True)
+                TimelineEntry(
+                    refusal.at, name, "sent an answer that was not accepted", reasons, is_invalid=True
+                )
             )
     if row and row.responded_at and request.status is not RequestStatus.NOT_ASKED:
         before = get_default_values(request.question.form)
         comment = extract_comment(row.params_input)
+        form = request.question.form  # A field without a default is not in *before*.
         changed_fields = {
-            name: (before[name], value) for name, value in row.params_input.items() if name in before
+            name: (before.get(name), value) for name, value in row.params_input.items() if name in form
         }
         changes = [] if REJECT in row.chosen_options else describe_changes(changed_fields)
         name = (row.responded_by or {}).get("name") or "The timeout default"
@@ -520,7 +563,7 @@ def _convert_vote(vote: Vote, describe_changes: ChangeDescriber) -> TimelineEntr
     name = vote.respondent.name if vote.respondent else ""
     other_users = []
     if vote.on_behalf_of:
-        other_users.append(("on behalf of", vote.on_behalf_of.name))
+        other_users.append(("for", vote.on_behalf_of.name))
     return TimelineEntry(
         vote.responded_at,
         name,

@@ -13,14 +13,16 @@ from pydantic_core import to_jsonable_python
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries
-from airflow_handoff._store import records
-from airflow_handoff._utils.text import capitalize_first, shorten_text
+from airflow_handoff._store import dags, records
+from airflow_handoff._utils.text import shorten_text
+from airflow_handoff.compat import secrets
 from airflow_handoff.hitl.comments import choose_comment_box
 from airflow_handoff.hitl.delivery import links
 from airflow_handoff.hitl.fields import CANONICAL, Formats, rendering
+from airflow_handoff.hitl.masking import mask_params
 from airflow_handoff.hitl.presentation import deadlines
 from airflow_handoff.hitl.presentation.description import Description
-from airflow_handoff.hitl.presentation.next_steps import Part, describe_forecasts
+from airflow_handoff.hitl.presentation.next_steps import Survivors, describe_consequence, describe_forecast
 from airflow_handoff.hitl.presentation.status import Status
 from airflow_handoff.hitl.presentation.text_changes import MAX_SHORT_CHARS
 from airflow_handoff.hitl.question_parts import get_default_values
@@ -30,9 +32,11 @@ from airflow_handoff.hitl.verdict import Counted
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms, users
 from airflow_handoff.server.pages.html import build_page_query, render_markdown
+from airflow_handoff.server.pages.notices import Notice
 from airflow_handoff.server.pages.request import (
     asked_again,
     attachments,
+    chosen_files,
     content,
     details,
     receipt,
@@ -40,6 +44,7 @@ from airflow_handoff.server.pages.request import (
     stages,
     timeline,
 )
+from airflow_handoff.server.pages.request.refusals import mark_fields
 from airflow_handoff.server.pages.request.retry import Retry
 from airflow_handoff.server.pages.table import actions, corrections, index, summary
 from airflow_handoff.server.pages.table.grid import Grid
@@ -74,6 +79,9 @@ if TYPE_CHECKING:
 
 #: More options than this are shown as radio buttons.
 MAX_BUTTONS = 6
+_NOT_SAVED = "Your answer was not saved."
+#: The errors that the page explains in the second person anyway.
+_DENIAL_CODES = ("not_assigned", "person", "excluded", "voted")
 
 
 def build_page(
@@ -96,17 +104,17 @@ def build_page(
     """
     page["counting"] = request.vote_being_counted is not None
     outlook = Outlook(request, user)
-    page["obstacles"] = find_obstacles(request, Availability(), outlook)
     page["refuses_answers"] = request.is_paused and not request.accepts_answer
-    is_counting = receipt.has_latest_answer(request, user)
     description = read_description(request)
+    stored_request = request
     request = _apply_visible_vote(request, user)
     logged_in_user = None if isinstance(user, SignedUser) else user
-    names = DisplayNames(logged_in_user)
+    names = DisplayNames(user)
     page["names"] = names
     row = request.record.row
     requester_name = read_requester_name(request)
     names.load_names({requester_name, *description.list_user_names()})
+    page["obstacles"] = find_obstacles(stored_request, Availability(), outlook, names.format_name)
     status = _choose_status(request, description, names)
     page |= {"request": request, "requester": names[requester_name], "status": status}
     page["description"] = description
@@ -131,32 +139,49 @@ def build_page(
         )
         page["at_deadline"] = _describe_deadline_effect(request, description)
         page["details"] = list(details.iter_details(request, names, formats))
-        page |= _build_pending_content(request, user, allowed_options)
+        page |= _build_pending_content(request, user, allowed_options, names)
+        if error and error.code in _DENIAL_CODES and page["disabled"].reason:
+            page["notice"] = Notice("bad", _NOT_SAVED, page["disabled"].reason)
         if request.state and request.state.policy and request.state.policy.max_rounds > 1:
             page |= rounds.build_content(Viewer(user).check_access(request), formats)
         page |= _build_input_content(page, user, formats, form_data, error)
-        page["replaced_files"] = request.list_replaced_uploads()
-        # A user can replace the file of a field, so that one does not disable the buttons.
-        replaceable = find_uploads(get_default_values(request.question.form))
-        needed_files = [preview for preview in page["attachments"] if preview.file not in replaceable]
-        page["file_problem"] = attachments.find_file_problem(
-            needed_files, request.question.options, lacks_rows=page["lacks_rows"]
-        )
+        page |= _build_replaced_files(page)
+        page |= chosen_files.build_content(page, user, error)
         page["masked_fields"] = content.list_secret_fields(request) if page["read_only"] else []
         can_continue = not (page["read_only"] or request.is_dag_paused)
-        page["next_steps"] = _describe_next_steps(request, outlook) if can_continue else []
+        page |= _describe_next_steps(request, outlook) if can_continue else {}
     else:
         page |= _build_closed_content(request, status)
         page |= _build_answered_table(page, files, formats, form_data or forms.FormData())
     grid: Grid | None = page.get("grid")
-    if grid is not None:
-        rows = index.PatchedRows(grid.index, grid.current_patch)
-        page["receipt"] = receipt.build_receipt(
-            request, page["status"], user, rows, grid.formats, is_counting=is_counting
+    rows = index.PatchedRows(grid.index, grid.current_patch) if grid else None
+    released = receipt.describe_released_rows(rows.review, rows.patch, page["formats"]) if rows else ""
+    if "summary" not in page:
+        page["receipt"] = receipt.build_receipt(stored_request, description, user, names, released)
+    page["refresh"] = page.get("refresh") or receipt.is_being_checked(stored_request, user)
+    if grid and rows:
+        page["table_outcome"] = receipt.describe_table(
+            request, status, rows, grid.formats, has_receipt=page["receipt"] is not None
         )
         page["timeline"] = corrections.name_timeline_rows(page["timeline"], grid.review, grid.formats)
         page["comments"] = _list_comments(page)
     return page
+
+
+def _build_replaced_files(page: dict[str, Any]) -> dict[str, Any]:
+    """Return the files that a change can link to, and the replaced ones that no change names."""
+    replaced = page["request"].list_replaced_uploads()
+    changes = [change for _, change, _ in page.get("corrections", ())]
+    changes += page["round_changes"].fields if page.get("round_changes") else []
+    named_hashes = {file.sha256 for change in changes for file in change.files}
+    attached = [preview.file for preview in page["attachments"]]
+    return {
+        "replaced_files": [file for file in replaced if file.sha256 not in named_hashes],
+        "readable_hashes": {file.sha256 for file in (*attached, *replaced)},
+        # The form has these files itself, so on a narrow screen their viewer follows it.
+        "has_only_uploads": set(attached)
+        <= set(find_uploads(get_default_values(page["request"].question.form))),
+    }
 
 
 def _list_comments(page: dict[str, Any]) -> list[timeline.TimelineEntry]:
@@ -172,18 +197,25 @@ def _build_closed_input(page: dict[str, Any], form_data: forms.FormData) -> dict
     unsent = collect_unsent_input(page["request"], form_data)
     if not unsent or page.get("notice") or page.get("retry"):
         return {"unsent": unsent}
-    notice = {"kind": "warning", "title": "This request is no longer waiting for an answer."}
+    notice = Notice("warning", "This request is no longer waiting for an answer.")
     return {"unsent": unsent, "notice": notice}
 
 
-def _describe_next_steps(request: StoredRequest, outlook: Outlook) -> list[Part]:
-    """Return what each option does, or nothing if that cannot be known."""
-    forecasts, unaffected, _, survivors, _ = outlook.prediction
-    if request.state is None or not forecasts:
-        return []
-    return describe_forecasts(
-        request.state, forecasts, unaffected, survivors, shows_names=outlook.may_read("TASK")
+def _describe_next_steps(request: StoredRequest, outlook: Outlook) -> dict[str, Any]:
+    """Return what the answer does in one line, and each option's effect on the tasks, if that is known."""
+    prediction = outlook.prediction
+    if request.state is None or not prediction.forecasts:
+        return {}
+    survivors = prediction.survivors or {}
+    step_names = prediction.step_names if outlook.may_read("TASK") else None
+    line = describe_consequence(
+        request.state, prediction.forecasts, prediction.unaffected, survivors, step_names
     )
+    effects = {
+        option: describe_forecast(forecast, survivors.get(option, Survivors()))
+        for option, forecast in prediction.forecasts.items()
+    }
+    return {"next_steps": line, "effects": [item for item in effects.items() if step_names and item[1]]}
 
 
 def _build_answered_table(
@@ -214,8 +246,10 @@ def build_outcome_page(
 ) -> dict[str, Any]:
     """Like :func:`build_page`, but with only the status, for a link that has ended."""
     description = read_description(request)
+    names = DisplayNames(user)
+    page["receipt"] = receipt.build_receipt(request, description, user, names)
+    page["refresh"] = receipt.is_being_checked(request, user)
     request = _apply_visible_vote(request, user)
-    names = DisplayNames()
     status = _choose_status(request, description, names)
     page |= {"request": request, "names": names, "status": status}
     page |= _build_error_feedback(page, user, form_data, error, keeps_input=False)
@@ -266,13 +300,13 @@ def _choose_status(request: StoredRequest, description: Description, names: Disp
     row = request.record.row
     is_answered = request.status is RequestStatus.ANSWERED
     if row and row.responded_by and is_answered and receipt.needs_validation(request, row.chosen_options):
-        text = f"Answered by {names[str(row.responded_by.get('name'))]}, and being validated"
+        text = f"Answered by {names[str(row.responded_by.get('name'))]}, and being checked"
         return Status("checking", text, text)
-    return description.describe_status(names.format_name)
+    return description.describe_waiting(names.format_name)
 
 
 def _build_closed_content(request: StoredRequest, status: Status) -> dict[str, Any]:
-    """Return whether to watch a request that may open again, or else the drafts that are obsolete."""
+    """Return whether to watch a request that may open again, or else the unsent input that is obsolete."""
     if status.kind == "checking" or request.is_being_revised:
         return {"refresh": True}
     is_final = request.status in (RequestStatus.ANSWERED, RequestStatus.OVER)
@@ -286,18 +320,15 @@ def _build_error_notice(
     names: DisplayNames,
     *,
     keeps_input: bool,
-) -> dict[str, Any]:
+) -> Notice:
     """Explain an error."""
-    # The message has the answer's time in UTC, which the timeline shows in the user's time zone.
-    answered_by = error.extra_fields.get("answered_by")
-    reason = error.detail
-    if answered_by:
-        reason = f"This request has already been answered by {names[answered_by]}."
-    elif form_data and form_data.get("ti_id") != request.record.ti_id and not keeps_input:
-        reason = "The task was cleared or retried. Answer again when it has opened a new request."
+    reason = receipt.explain_error(error, names)
+    is_replaced = form_data and form_data.get("ti_id") != request.record.ti_id and not keeps_input
+    if is_replaced and "answered_by" not in error.extra_fields:
+        reason = "This request was restarted. Answer again when it is back in your inbox."
     if not form_data or keeps_input:
-        return {"kind": "bad", "title": reason}
-    return {"kind": "bad", "title": "Your answer was not saved.", "text": reason}
+        return Notice("bad", reason)
+    return Notice("bad", _NOT_SAVED, reason)
 
 
 def _restore_refused_answer(
@@ -329,13 +360,16 @@ def _restore_refused_answer(
     for name, value in values.items():
         if name in form.controls and value != form.controls[name].original:
             form.controls[name].fill(value)
-    lines = [(capitalize_first(reason), "") for reason in refusals[-1].reasons]
-    notice = {"kind": "bad", "title": "Your answer was not accepted.", "text": "Your input is kept below."}
-    return {"notice": {**notice, "lines": lines}, "comment": last_answer.comment or ""}
+    lines = mark_fields(form, refusals[-1].reasons)
+    notice = Notice("bad", "Your answer was not accepted.", "Your input is kept below.", lines)
+    return {"notice": notice, "comment": last_answer.comment or ""}
 
 
 def _build_pending_content(
-    request: StoredRequest, user: BaseUser | SignedUser, allowed_options: Sequence[str] | None
+    request: StoredRequest,
+    user: BaseUser | SignedUser,
+    allowed_options: Sequence[str] | None,
+    names: DisplayNames,
 ) -> dict[str, Any]:
     question = request.question
     row = request.record.row
@@ -349,7 +383,7 @@ def _build_pending_content(
         option_widget = "buttons"
     else:
         option_widget = "radio"
-    restriction = find_restriction(request, Viewer(user))
+    restriction = find_restriction(request, Viewer(user), names.format_name)
     newer_request = superseding.find_request_to_warn_about(request)
     state = request.state
     defaults: Sequence[str] | None = None
@@ -413,7 +447,7 @@ def _build_input_content(
     owner = browser_storage.build_storage_key(request.record, user)
     can_answer = not page["read_only"]
     if form_data and form_data.get("go") == "restore":
-        user_input, section = _restore_browser_draft(
+        user_input, section = _restore_browser_input(
             request, formats, form_data, owner, can_answer=can_answer
         )
     elif form_data:
@@ -463,7 +497,7 @@ def _build_input_content(
     return section
 
 
-def _restore_browser_draft(
+def _restore_browser_input(
     request: StoredRequest, formats: Formats, form_data: forms.FormData, owner: str, *, can_answer: bool
 ) -> tuple[FormInput, dict[str, Any]]:
     """Return the input that the browser has kept, and its announcement."""
@@ -475,7 +509,7 @@ def _restore_browser_draft(
         )
     except ApiError as error:
         return FormInput.from_request(request, formats, shows_typed_secrets=can_answer), {
-            "notice": {"kind": "bad", "title": error.detail}
+            "notice": Notice("bad", error.detail)
         }
     return user_input, build_restore_notice(user_input)
 
@@ -510,12 +544,7 @@ def _build_filter_error_notice(grid: Grid) -> dict[str, Any]:
     if not grid.selection.errors:
         return {}
     lines = [(line, "") for line in grid.selection.errors]
-    notice = {
-        "kind": "bad",
-        "title": "A filter is not valid.",
-        "text": "Correct or remove it.",
-        "lines": lines,
-    }
+    notice = Notice("bad", "A filter cannot be applied.", "Correct or remove it.", lines)
     return {"notice": notice, "http_status": 400}
 
 
@@ -530,8 +559,8 @@ def _build_change_notice(user_input: FormInput) -> dict[str, Any]:
         kept_changes = "other changes" if user_input.conflicts else "changes"
         text += f" Your {kept_changes} were kept."
     lines = [(line, "") for line in user_input.conflicts]
-    kind = "warning" if user_input.repeated_exclusions and not lines else "bad"
-    return {"notice": {"kind": kind, "title": title, "text": text, "lines": lines}}
+    is_harmless = user_input.repeated_exclusions and not lines
+    return {"notice": Notice("warning" if is_harmless else "bad", title, text, lines)}
 
 
 def _build_input_notice(user_input: FormInput, error: ApiError | None) -> dict[str, Any]:
@@ -545,13 +574,18 @@ def _build_input_notice(user_input: FormInput, error: ApiError | None) -> dict[s
         lines = user_input.form.list_errors() + [(text, "") for text in user_input.describe_cell_errors()]
     if not lines:
         reasons = error.extra_fields.get("reasons") or [error.detail]
-        lines = [(capitalize_first(reason), "") for reason in reasons]
-    return {"notice": {"kind": "bad", "title": "Your answer was not saved.", "lines": lines}}
+        lines = mark_fields(user_input.form, reasons)
+    return {"notice": Notice("bad", _NOT_SAVED, lines=lines)}
 
 
 def choose_template(page: dict[str, Any]) -> str:
     """Return the template that renders *page*."""
     return "summary.html" if "summary" in page else "answer.html"
+
+
+def _mask_conf(record: records.RequestRecord, conf: object) -> Any:
+    schemas = dags.read_param_schemas(record.dag_id, record.dag_version_id)
+    return secrets.redact_on_server(mask_params(to_jsonable_python(conf, fallback=str), schemas))
 
 
 def build_account_content(page: dict[str, Any], user: BaseUser) -> dict[str, Any]:
@@ -570,7 +604,7 @@ def build_account_content(page: dict[str, Any], user: BaseUser) -> dict[str, Any
         query = f"?{urlencode(record.region.query)}"
     conf = records.read_run_conf(record.dag_id, record.run_id)
     own_assignments, other_assignments = reassignments.list_reassignable_assignees(request, user)
-    plain_conf = to_jsonable_python(conf, fallback=str)
+    plain_conf = _mask_conf(record, conf) if conf else None
     return {
         **account_content,
         "airflow": {

@@ -175,7 +175,7 @@
       tabIndex: -1,
       textContent: "The browser reloaded this page. If you had unsent changes, enter them again before you answer.",
     });
-    document.querySelector("main").prepend(notice);
+    document.querySelector(".messages").prepend(notice);
     history.scrollRestoration = "manual";
     notice.focus();
   }
@@ -194,6 +194,28 @@
       toggle.indeterminate = count > 0 && count < boxes.length;
       toggle.form.querySelector("[data-count]").textContent = `Apply to ${count} selected`;
     });
+  }
+
+  // Each value names a question, so a request that has changed is not selected again.
+  function keepSelection(form) {
+    const key = `handoff-selection:${root.dataset.home}:${form.dataset.owner}`;
+    const boxes = [...form.querySelectorAll("[name=request]:enabled")];
+    if ("applied" in form.dataset) sessionStorage.removeItem(key);
+    const kept = JSON.parse(sessionStorage.getItem(key));
+    const selected = boxes.filter((box) => kept?.values.includes(box.value));
+    for (const box of selected) box.checked = true;
+    if (selected.length) form.elements.comment.value = kept.comment;
+    const store = () => {
+      const values = boxes.filter((box) => box.checked).map((box) => box.value);
+      attempt(() => sessionStorage.setItem(key, JSON.stringify({ values, comment: form.elements.comment.value })));
+    };
+    for (const type of ["input", "change"]) form.addEventListener(type, store);
+    if (selected.length) form.dispatchEvent(new Event("change"));
+  }
+
+  function enhanceList(toggle) {
+    enableSelectAll(toggle);
+    attempt(() => keepSelection(toggle.form));
   }
 
   // Each arrow key changes a closed list at once, so a keyboard user confirms the choice with Enter.
@@ -232,7 +254,7 @@
   addEventListener("keydown", keepSingleLine);
   addEventListener("beforetoggle", resetDismissedFilter, { capture: true });
   addEventListener("handoff-list", () => {
-    all("[data-all]").forEach(enableSelectAll);
+    all("[data-all]").forEach(enhanceList);
     if (embedded) attempt(refreshBadge);
   });
   addEventListener("DOMContentLoaded", () => {
@@ -241,10 +263,10 @@
     for (const tab of all(".tabs [aria-current]")) tab.parentElement.scrollLeft = tab.offsetLeft - innerWidth / 2;
     all(".actions.sticky").forEach(reserveSpace);
     all("#answer").forEach(watchChanges);
-    all("[data-all]").forEach(enableSelectAll);
+    all("[data-all]").forEach(enhanceList);
     all("[data-submit]").forEach(submitOnChoice);
     // Browsers ignore autofocus in a frame that already has the focus.
-    const first = document.querySelector("tr[autofocus][id] :is(input, select, textarea), #notice");
+    const first = document.querySelector("tr[autofocus][id] :is(input, select, textarea), #notice") ?? document.querySelector("#previous");
     (first ?? document.querySelector("[autofocus]:not([popover] *)"))?.focus();
     if (embedded) warnAfterGoingBack();
     if (embedded && document.querySelector("main.inbox, [data-sent-draft]")) attempt(refreshBadge);

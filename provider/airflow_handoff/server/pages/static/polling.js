@@ -75,12 +75,11 @@
   // Open the user's next request of the run that they have just answered, or link to it.
   function followRun(element) {
     const text = element.querySelector("[data-waiting]");
-    const waitingText = text.textContent;
     poll(async () => {
       const response = await fetchUpdate(element.dataset.progress);
       if (!response.ok) return true;
       const { next, ending, taken } = await response.json();
-      const status = ending ?? taken ?? waitingText;
+      const status = ending ?? taken ?? "";
       if (text.textContent !== status) text.textContent = status;
       if (!next) return Boolean(ending);
       const link = Object.assign(document.createElement("a"), { href: next.url, textContent: next.subject, dir: "auto" });

@@ -1,9 +1,10 @@
-"""Carry out the buttons that change a user's draft, and describe the result. Nothing is sent."""
+"""Carry out the buttons that change a user's unsent input, and describe the result. Nothing is sent."""
 
 from __future__ import annotations
 
 from typing import Any
 
+from airflow_handoff.server.pages.notices import Notice
 from airflow_handoff.server.pages.table import bulk
 from airflow_handoff.server.pages.unsent.form_input import FormInput
 
@@ -31,12 +32,12 @@ def perform_bulk_action(user_input: FormInput, *, read_only: bool) -> dict[str, 
         title, undo_value = editor.perform_action(user_input.form_data)
     except bulk.BulkActionError as error:
         lines = [(line, "") for line in user_input.conflicts]
-        notice = {"kind": "bad", "title": "No rows were changed.", "text": str(error), "lines": lines}
+        notice = Notice("bad", "No rows were changed.", str(error), lines)
         return {
             "notice": notice,
             "http_status": 400 if user_input.is_current else 409,
             "is_action_refused": True,
         }
-    del user_input.draft_result  # Reset the cached property, because the draft has changed.
+    del user_input.draft_result  # Reset the cached property, because the unsent input has changed.
     button = (undo_value, "Undo") if undo_value else None
-    return {"notice": {"kind": "good", "title": title, "text": "Nothing is sent yet.", "button": button}}
+    return {"notice": Notice("good", title, "Nothing is sent yet.", button=button)}

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
+from airflow_handoff.server.pages.notices import Notice
 from airflow_handoff.server.pages.request.controls import Form, normalize_newlines
 from airflow_handoff.server.pages.unsent import passwords
 from airflow_handoff.server.pages.unsent.browser_storage import BrowserDraft
@@ -107,12 +108,12 @@ def build_restore_notice(user_input: FormInput) -> dict[str, Any]:
     repeated = user_input.describe_repeated_exclusions()
     if not (user_input.has_edits or user_input.comment or user_input.selected_options is not None):
         if not lines and not user_input.lost_texts:
-            return {"notice": {"kind": "warning", "title": repeated}} if repeated else {}
+            return {"notice": Notice("warning", repeated)} if repeated else {}
         title = "Your unsent changes were not restored."
         text = (
             repeated if user_input.is_current else f"The request has changed since you made them. {repeated}"
         )
-        return {"notice": {"kind": "bad", "title": title, "text": text, "lines": lines}}
+        return {"notice": Notice("bad", title, text, lines)}
     text = "They count only after you answer."
     if not user_input.is_current:
         text = f"The request has changed since you made them, so review it again. {repeated} {text}"
@@ -120,5 +121,4 @@ def build_restore_notice(user_input: FormInput) -> dict[str, Any]:
     if lines:
         title = "Your unsent changes were restored, except for these."
     button = ("discard", "Discard them")
-    notice = {"kind": "warning", "title": title, "text": text, "lines": lines, "button": button}
-    return {"notice": notice | {"assumes_unsent": True}}
+    return {"restored": Notice("warning", title, text, lines, button=button, assumes_unsent=True)}

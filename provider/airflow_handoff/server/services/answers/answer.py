@@ -415,10 +415,11 @@ def _build_not_saved_error(request: StoredRequest, submission: Submission, cause
     """Return the error that tells the client to retry."""
     record = request.record
     text = f"{_DELAY_MESSAGES[cause]}, so your answer was not saved. Try again in a few seconds."
-    reason = f"{_DELAY_MESSAGES[cause]}."
+    is_queued = cause in ("counting", "earlier")
+    reason = "Another answer is being saved first." if is_queued else "The request is not ready for it yet."
     voter = record.row and record.row.responded_by
     if voter and submission.identify_respondent(request).is_same_as(Respondent.from_value(voter)):
-        reason = "Your earlier vote was saved and is being counted."
+        reason = "Your earlier vote was saved and is being processed."
         text = f"{reason} This answer was not saved."
     # A client sends these with its retry, so that it cannot approve a correction made in the meantime.
     retry_markers = {}

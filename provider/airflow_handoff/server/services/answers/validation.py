@@ -15,8 +15,8 @@ from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.approvers import find_early_vote, list_assignees_and_delegates
 from airflow_handoff.hitl.delivery.links import build_required_actions_url
 from airflow_handoff.hitl.intake import Intake, decide_intake
-from airflow_handoff.hitl.presentation.checklist import capitalize_you
-from airflow_handoff.hitl.presentation.denials import address_denial
+from airflow_handoff.hitl.presentation.checklist import NameFormatter, capitalize_you
+from airflow_handoff.hitl.presentation.denials import address_denial, address_ineligibility
 from airflow_handoff.hitl.presentation.status import Ending, describe_ending
 from airflow_handoff.hitl.question import FINAL_KEY, Answer, FormField, Respondent
 from airflow_handoff.hitl.question_parts import has_huge_number
@@ -249,9 +249,7 @@ def require_pending(request: StoredRequest) -> None:
     if status is RequestStatus.NOT_ASKED:
         if row is None:
             raise ApiError(404, f"Task {request.record.task_id} has not created a request yet.")
-        raise ApiError(
-            409, "This request is not open yet. Its task was cleared or retried and will ask again."
-        )
+        raise ApiError(409, "This request is not open yet. It was restarted, and will be asked again.")
 
 
 def require_answerable(request: StoredRequest) -> None:
@@ -360,25 +358,25 @@ class Restriction:
     is_awaited: bool = False
 
 
-def find_restriction(request: StoredRequest, viewer: Viewer) -> Restriction:
+def find_restriction(request: StoredRequest, viewer: Viewer, format_name: NameFormatter) -> Restriction:
     """Explain a user's access to a request. Blocks on the database."""
     access = viewer.check_access(request)
-    return replace(_explain_access(request, access, viewer), is_awaited=access.is_awaited)
+    return replace(_explain_access(request, access, viewer, format_name), is_awaited=access.is_awaited)
 
 
-def _explain_access(request: StoredRequest, access: Access, viewer: Viewer) -> Restriction:
+def _explain_access(
+    request: StoredRequest, access: Access, viewer: Viewer, format_name: NameFormatter
+) -> Restriction:
     now = datetime.now(UTC)
     state = request.state
     denial = access.denial
     closed_options = access.closed_options
     if denial is not None and denial.code is None:
-        dag_id = request.record.dag_id
         return Restriction(
-            f"You can view this request, but do not have permission to answer requests of Dag {dag_id}.",
-            closed_options,
+            "You can view this request, but do not have permission to answer it.", closed_options
         )
     if denial is not None and denial.code == "not_assigned":
-        names = ", ".join(assignee.name for assignee in request.list_current_assignees(now))
+        names = ", ".join(format_name(assignee.name) for assignee in request.list_current_assignees(now))
         if isinstance(viewer.user, SignedUser) or not request.can_refresh_assignees(now):
             clause = ", and does not allow delegation" if state and not state.allows_delegation else ""
             text = f"You cannot answer this request. It is assigned to {names}{clause}."
@@ -386,21 +384,25 @@ def _explain_access(request: StoredRequest, access: Access, viewer: Viewer) -> R
         return Restriction(
             f"This request is assigned to {names}. If you answer, your eligibility is checked again."
         )
+    if denial is not None and denial.ineligibility:
+        return Restriction(address_ineligibility(denial.ineligibility, format_name), closed_options)
     if denial is not None:
         return Restriction(address_denial(denial.reason), closed_options)
-    return _describe_earlier_vote(access, closed_options)
+    return _describe_earlier_vote(access, closed_options, format_name)
 
 
-def _describe_earlier_vote(access: Access, closed_options: tuple[str, ...]) -> Restriction:
+def _describe_earlier_vote(
+    access: Access, closed_options: tuple[str, ...], format_name: NameFormatter
+) -> Restriction:
     """Explain what a user can still do if they or their delegator have voted."""
     state = access.request.state
     delegator = access.on_behalf_of
     vote_description = None
     if state is not None:
-        vote_description = describe_vote_to_voter(state, access.respondent, has_checklist=True)
+        vote_description = describe_vote_to_voter(state, access.respondent, format_name, has_checklist=True)
         if not vote_description and delegator:
             vote_description = describe_vote_to_voter(
-                state, delegator, has_checklist=True, is_for_delegate=True
+                state, delegator, format_name, has_checklist=True, is_for_delegate=True
             )
     if not vote_description:
         voter = delegator or access.respondent

@@ -5,20 +5,23 @@ from __future__ import annotations
 import copy
 import functools
 import logging
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping
+from collections import Counter
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, cast
 
-from airflow_handoff._airflow import apiserver
 from airflow_handoff._airflow.permissions import filter_permitted_dags
 from airflow_handoff._schema import entries
 from airflow_handoff._schema.keys import Event
-from airflow_handoff._store import dags, history
+from airflow_handoff._store import history
 from airflow_handoff._store.audit_log import AnyLogEntry
 from airflow_handoff._store.inbox import RequestFilters
+from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.compat import secrets
 from airflow_handoff.hitl.export import RECORDED_COLUMNS, AuditSum, DecisionKind
 from airflow_handoff.hitl.masking import build_form_masker
 from airflow_handoff.hitl.presentation.markdown import render_text
+from airflow_handoff.hitl.presentation.rounds import REQUESTED_CHANGES
+from airflow_handoff.hitl.presentation.status import classify_answer, describe_choice
 from airflow_handoff.hitl.tables.amounts import plan_sums
 from airflow_handoff.hitl.tables.review import TableReview
 from airflow_handoff.hitl.tables.sums import describe_skipped, sum_column
@@ -26,6 +29,8 @@ from airflow_handoff.server.models import Audit, AuditDecision
 from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.audit import corrected_cells, effects, reading, snapshots
 from airflow_handoff.server.services.audit.effects import Effect
+from airflow_handoff.server.services.request import StoredRequest
+from airflow_handoff.server.services.users.display_names import DisplayNames
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
@@ -50,6 +55,10 @@ class DecisionRow(reading.AuditFields, total=False):
     tables: list[dict[str, Any]]
     changes: list[dict[str, Any]]
     truncated: bool
+    summary: str
+    who_name: str | None
+    for_whom_name: str | None
+    requester_name: str | None
 
 
 def read_decisions(user: BaseUser, query: reading.AuditQuery) -> Audit:
@@ -65,7 +74,11 @@ def read_decisions(user: BaseUser, query: reading.AuditQuery) -> Audit:
     row_count = 0
     page_entries = []
     decisions = iter_decision_rows(
-        log_entries, effects.read_effects(log_entries), restricted_dags, include_rows=query.rows
+        log_entries,
+        effects.read_effects(log_entries),
+        restricted_dags,
+        DisplayNames(),
+        include_rows=query.rows,
     )
     for number, (entry, row) in enumerate(decisions, 1):
         page_entries.append(entry)
@@ -82,10 +95,15 @@ def read_decisions(user: BaseUser, query: reading.AuditQuery) -> Audit:
     return page
 
 
-def find_export_gaps(user: BaseUser, filters: RequestFilters) -> list[str]:
-    """Describe the decisions that the export cannot list. Filters by text and approver do not apply."""
+def find_export_gaps(
+    user: BaseUser, filters: RequestFilters, listed: Iterable[tuple[str, str]] = ()
+) -> list[str]:
+    """Describe the decisions that the export cannot list. Filters by text and approver do not apply.
+
+    :param listed: The Dag and the task of each answer that it has taken from a HITL row.
+    """
     messages = []
-    unrecorded_counts = history.count_unrecorded_answers(filters)
+    unrecorded_counts = Counter(history.count_unrecorded_answers(filters)) - Counter(listed)
     audited_dags = filter_permitted_dags(
         user, {dag_id for dag_id, _ in unrecorded_counts}, ("GET", "AUDIT_LOG")
     )
@@ -100,24 +118,14 @@ def find_export_gaps(user: BaseUser, filters: RequestFilters) -> list[str]:
             f"Answers to {task_names} went to Airflow's own endpoint without passing through "
             f"Handoff, and may be missing. Airflow's audit log has them as {Event.AIRFLOW_ANSWER}."
         )
-    logged_dags = history.read_dags_with_events(effects.EVENTS, filters)
-    missing_dags = logged_dags - dags.filter_existing_dags(logged_dags)
-    deleted_dags = [
-        dag_id for dag_id in missing_dags if apiserver.may_access(user, "GET", "AUDIT_LOG", dag_id)
-    ]
-    if deleted_dags:
-        dag_names = reading.summarize_names(deleted_dags, "Dags")
-        messages.append(
-            f"The decisions of deleted Dags are not listed: {dag_names}. `handoff backup` "
-            "saves their audit log entries."
-        )
     return messages
 
 
 def iter_decision_rows(
-    log_entries: Iterable[AnyLogEntry],
+    log_entries: Sequence[AnyLogEntry],
     effects_by_id: Mapping[int, Effect],
     restricted_dags: Container[str],
+    names: DisplayNames,
     *,
     include_rows: bool,
 ) -> Iterator[tuple[AnyLogEntry, DecisionRow | None]]:
@@ -128,6 +136,7 @@ def iter_decision_rows(
     :param include_rows: Whether to add the released rows, once per request.
     """
     to_plain_text = functools.cache(render_text)
+    names.load_names({entry.owner for entry in log_entries if entry.owner})
     for entry in log_entries:
         effect = effects_by_id.get(entry.id, Effect())
         kind = "answer" if effect.voter else effects.classify_decision(entry.details)
@@ -144,7 +153,49 @@ def iter_decision_rows(
             row = _build_row(entry, Effect(effect.counted, effect.outcome), to_plain_text, has_rows=False)
             kind = "unreadable"
         row["decision"] = kind
+        _add_names_and_summary(row, entry, names)
         yield entry, row
+
+
+def build_row_from_record(record: RequestRecord, username: str | None, names: DisplayNames) -> dict[str, Any]:
+    """Return the decision of a request that has no entry, as far as its HITL row has it.
+
+    :param username: The login of the user who answered, or ``None`` if the defaults did.
+    """
+    request = StoredRequest.from_record_ignoring_errors(record)
+    row = record.row
+    assert row is not None  # noqa: S101 - the history has found it by its row
+    options = list(row.chosen_options)
+    requester = record.started_by
+    return {
+        "when": row.responded_at,
+        **record.task_key._asdict(),
+        "try_number": record.try_number,
+        "subject": row.subject,
+        "body": render_text(row.body or "") or None,
+        "requester": requester,
+        "requester_name": requester and names[requester],
+        "decision": "answer" if username else "timeout",
+        "who": username,
+        "who_name": username and names[username],
+        "channel": "airflow" if username else None,
+        "chosen_options": options,
+        "summary": describe_choice(options),
+        "counted": True,
+        "outcome": classify_answer(options),
+        "values": dict(request.build_masker()(row.params_input)),
+        "truncated": False,
+    }
+
+
+def _add_names_and_summary(row: DecisionRow, entry: AnyLogEntry, names: DisplayNames) -> None:
+    row["who_name"] = row["who"] and names[row["who"]]
+    row["for_whom_name"] = row["for_whom"] and names[row["for_whom"]]
+    row["requester_name"] = row["requester"] and names[row["requester"]]
+    if isinstance(entry.details, entries.Answer) and entry.details.requests_changes:
+        row["summary"] = REQUESTED_CHANGES
+    else:
+        row["summary"] = describe_choice(row["chosen_options"]) if row["chosen_options"] else ""
 
 
 def _mark_unreadable(entry: AnyLogEntry) -> AnyLogEntry:

@@ -8,7 +8,6 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, NamedTuple
 
-from airflow_handoff._airflow.permissions import filter_permitted_dags
 from airflow_handoff._schema.entries import AboutRequest, Unreadable
 from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import attempts, audit_log, history, inbox, records
@@ -22,7 +21,6 @@ from airflow_handoff.server.services.audit.requests import (
     map_attempts_to_requests,
     read_known_requests,
 )
-from airflow_handoff.server.services.lists.inbox import READ_PERMISSION
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 
 if TYPE_CHECKING:
@@ -69,11 +67,9 @@ def list_closed_requests(
     filters = narrow_search(filters)
     keys = _read_closed_keys(filters, order, count_limit + 1)
     dag_ids = {key.dag_id for key in keys}
-    if filter_permitted_dags(user, dag_ids, READ_PERMISSION) != dag_ids:
+    if reading.filter_listed_dags(user, dag_ids) != dag_ids:
         # Listing all Dags with requests is expensive, so it is done only for users with restricted access.
-        readable_filters = replace(
-            filters, dag_ids=filter_permitted_dags(user, history.read_dag_ids(), READ_PERMISSION)
-        )
+        readable_filters = replace(filters, dag_ids=reading.filter_listed_dags(user, history.read_dag_ids()))
         keys = _read_closed_keys(readable_filters, order, count_limit + 1)
     page = keys[offset : offset + limit]
     by_attempt = _read_requests_by_attempt(page, _read_known_retries(page))
@@ -107,11 +103,11 @@ def _read_requests_by_attempt(
 class ExportBatch(NamedTuple):
     """Some requests to export.
 
-    :param requests: The Dag ID and the entries of each.
+    :param requests: The key and the entries of each.
     :param task_entries: All entries of their task instances, oldest first.
     """
 
-    requests: list[tuple[str, list[AnyLogEntry]]]
+    requests: list[tuple[history.ClosedRequestKey, list[AnyLogEntry]]]
     task_entries: list[AnyLogEntry]
 
 
@@ -124,7 +120,7 @@ def iter_export_batches(user: BaseUser, filters: inbox.RequestFilters) -> Iterat
         keys = [key for key in keys if key[:4] not in exported_ids]
         if not keys:
             return
-        readable_dags = filter_permitted_dags(user, {key.dag_id for key in keys}, READ_PERMISSION)
+        readable_dags = reading.filter_listed_dags(user, {key.dag_id for key in keys})
         readable_keys = [key for key in keys if key.dag_id in readable_dags]
         for start in range(0, len(readable_keys), _REQUESTS_PER_BATCH):
             yield _read_batch(readable_keys[start : start + _REQUESTS_PER_BATCH])
@@ -145,7 +141,7 @@ def _read_batch(keys: Sequence[history.ClosedRequestKey]) -> ExportBatch:
         by_task[entry.task].append(entry)
     known_requests = _read_known_retries(keys)
     return ExportBatch(
-        [(key.dag_id, _filter_request_entries(key, by_task[key.task], known_requests)) for key in keys],
+        [(key, _filter_request_entries(key, by_task[key.task], known_requests)) for key in keys],
         task_entries,
     )
 
@@ -180,7 +176,7 @@ def _is_damaged(entry: AnyLogEntry) -> bool:
 
 def read_recorded_requests(user: BaseUser, task_key: TaskKey) -> list[RecordedRequest]:
     """Return all recorded requests of a task instance that *user* may read, latest first."""
-    if not filter_permitted_dags(user, [task_key.dag_id], READ_PERMISSION):
+    if not reading.filter_listed_dags(user, {task_key.dag_id}):
         return []
     # After a run is deleted, only the entries themselves record their iteration.
     log_entries = reading.read_entries(task_key._replace(iteration=None), *history.EVENTS, limit=5_000)

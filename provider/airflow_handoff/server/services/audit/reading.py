@@ -200,8 +200,7 @@ def read_visible_page(
     else:
         candidate_dags = {query.dag_id} if query.dag_id is not None else audit_log.read_audited_dags(events)
         dag_ids, restricted_dags = find_audited_and_restricted_dags(user, candidate_dags)
-        may_read_any = bool(dag_ids or restricted_dags)
-        if query.dag_id is not None and not may_read_any and not _may_back_up_deleted_dag(user, query):
+        if query.dag_id is not None and not (dag_ids or restricted_dags):
             raise ApiError(403, f"You do not have permission to read Dag {query.dag_id}.")
         log_entries = read_page(dag_ids=sorted(dag_ids), own_entries=(username, sorted(restricted_dags)))
     page = log_entries[: query.limit]
@@ -219,13 +218,21 @@ def read_visible_page(
     return filter_visible_entries(page, username, dag_ids, restricted_dags), response
 
 
-def _may_back_up_deleted_dag(user: BaseUser, query: AuditQuery) -> bool:
-    """Return whether to answer with no decisions and a note about the deleted Dag, instead of a denial."""
-    if not query.full or query.dag_id is None or dags.filter_existing_dags([query.dag_id]):
-        return False
-    if not apiserver.may_access(user, "GET", "AUDIT_LOG", query.dag_id):
-        return False
-    return bool(audit_log.read_raw_entries(query.dag_id, after_id=0, limit=1))
+def filter_deleted_dags(user: BaseUser, dag_ids: set[str]) -> set[str]:
+    """Return the deleted Dags among *dag_ids* that have entries, and that *user* may back up."""
+    missing_ids = dag_ids - dags.filter_existing_dags(dag_ids) if dag_ids else set()
+    return {
+        dag_id
+        for dag_id in missing_ids
+        if apiserver.may_access(user, "GET", "AUDIT_LOG", dag_id)
+        and audit_log.read_raw_entries(dag_id, 0, limit=1)
+    }
+
+
+def filter_listed_dags(user: BaseUser, dag_ids: set[str]) -> set[str]:
+    """Return the Dags whose closed requests *user* may read."""
+    readable_ids = filter_permitted_dags(user, dag_ids, ("GET", "HITL_DETAIL"))
+    return readable_ids | filter_deleted_dags(user, dag_ids - readable_ids)
 
 
 def filter_visible_entries(
@@ -259,6 +266,7 @@ def find_audited_and_restricted_dags(user: BaseUser, dag_ids: set[str]) -> tuple
     """Split the readable Dags into those with and without audit log permission."""
     audited_dags = filter_permitted_dags(user, dag_ids, ("GET", "AUDIT_LOG"))
     restricted_dags = filter_permitted_dags(user, dag_ids - audited_dags)
+    audited_dags |= filter_deleted_dags(user, dag_ids - audited_dags - restricted_dags)
     if audited_dags != dag_ids:
         require_session(user)
     return audited_dags, restricted_dags

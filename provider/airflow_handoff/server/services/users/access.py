@@ -37,6 +37,7 @@ class Denial:
 
     reason: str
     code: str | None
+    ineligibility: Ineligible | None = None
 
 
 @dataclass(frozen=True)
@@ -112,7 +113,9 @@ class Viewer:
             return Access(request, approver, self._find_row_denial(request))
         user_eligibility = evaluate_eligibility(state, approver, now, admitted=is_admitted)
         if isinstance(user_eligibility, Ineligible):
-            return Access(request, approver, Denial(user_eligibility.reason, user_eligibility.cause))
+            return Access(
+                request, approver, Denial(user_eligibility.reason, user_eligibility.cause, user_eligibility)
+            )
         return Access(
             request,
             approver,

@@ -68,7 +68,7 @@ def create_delegation(
 ) -> tuple[DelegationGrant, Reach]:
     """Let *receiver* answer on behalf of *delegator*, which defaults to the caller.
 
-    It replaces the delegations between these users that overlap it.
+    It replaces the delegations between these users that overlap it. A running one lasts until it begins.
 
     :param start: Defaults to now.
     :returns: The delegation, and its effect on the pending requests.
@@ -102,14 +102,16 @@ def create_delegation(
     )
     omitted_fields = None if new_delegation.start else {"start"}
     fields = new_delegation.model_dump(mode="json", by_alias=True, exclude=omitted_fields)
-    updated_records = _update_delegations(
-        approver,
-        lambda grants: _add_grant(grants, new_delegation, now),
-        entries.Delegation.model_validate(fields),
-    )
+    replaced: list[DelegationGrant] = []
+
+    def add_delegation(grants: list[DelegationGrant]) -> list[DelegationGrant]:
+        replaced[:] = [grant for grant in grants if _replaces_grant(new_delegation, grant, now)]
+        return _add_grant(grants, new_delegation, now)
+
+    updated_records = _update_delegations(approver, add_delegation, entries.Delegation.model_validate(fields))
     if new_delegation.start is not None:
-        return new_delegation, Reach()
-    reach = assess_reach(new_delegation)
+        return new_delegation, Reach(replaced=tuple(replaced))
+    reach = assess_reach(new_delegation)._replace(replaced=tuple(replaced))
     _notify_delegate(
         new_delegation, [record for record in updated_records if record.ti_id in reach.answerable]
     )
@@ -129,6 +131,9 @@ def _resolve_period(start: datetime | None, until: datetime, now: datetime) -> t
 def _add_grant(grants: list[DelegationGrant], new: DelegationGrant, now: datetime) -> list[DelegationGrant]:
     """Return *grants* with *new* instead of those that it replaces, unless that exceeds a limit."""
     retained = [grant for grant in grants if not _replaces_grant(new, grant, now)]
+    if new.start is not None:
+        running = [grant for grant in grants if grant not in retained and grant.is_active(now)]
+        retained += [grant.model_copy(update={"until": new.start}) for grant in running]
     if len(retained) >= delegation.MAX_DELEGATIONS:
         raise ApiError(409, f"The limit of {len(retained)} delegations is reached. End one first.")
     if sum(grant.delegator == new.delegator for grant in retained) >= delegation.MAX_PER_USER:
@@ -324,10 +329,12 @@ class Reach(NamedTuple):
 
     :param answerable: The attempt IDs of those that the delegate can answer.
     :param limits: One sentence for each reason why the delegate cannot answer others.
+    :param replaced: The delegations that it has replaced, as they were.
     """
 
     answerable: frozenset[str] = frozenset()
     limits: tuple[str, ...] = ()
+    replaced: tuple[DelegationGrant, ...] = ()
 
 
 def assess_reach(grant: DelegationGrant) -> Reach:
@@ -359,11 +366,11 @@ def _find_obstacle(
 ) -> str:
     state = request.state
     if state is None:
-        return "of a program or of another provider's operator"
+        return "of a kind that cannot be delegated"
     if not state.allows_delegation:
         return "for which delegation is not allowed"
     if not may_answer_dag(request.record.dag_id):
-        return f"in a Dag for which {receiver.name} has no permission"
+        return "for which the delegate has no permission"
     if state.policy is not None and state.policy.excludes(receiver):
-        return f"from which {receiver.name} is excluded"
+        return "from which the delegate is excluded"
     return ""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import unicodedata
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from airflow_handoff._airflow import accounts
@@ -37,6 +37,11 @@ class DisplayNames(dict[str, str]):
     def format_name(self, name: str) -> str:
         """Return ``self[name]``, for functions that take a ``NameFormatter``."""
         return self[name]
+
+    def list_pairs(self, names: Sequence[str]) -> list[list[str]]:
+        """Return each name with what it is shown as, for a worker."""
+        self.load_names(names)
+        return [[name, self[name]] for name in names]
 
     def load_names(self, names: Iterable[str]) -> None:
         """Look up several users with two queries."""

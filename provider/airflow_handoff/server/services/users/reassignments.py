@@ -45,7 +45,7 @@ def list_reassignable_assignees(
         return [], []
     assignees = state.question.assigned_users
     own_assignments = []
-    if access.denial is None:
+    if access.denial is None and access.on_behalf_of is None:
         own_assignments = [assignee for assignee in assignees if access.respondent.is_same_as(assignee)]
     if not apiserver.may_edit_variable(user, delegation.VARIABLE, request.record.dag_id):
         return own_assignments, []
@@ -57,8 +57,8 @@ def describe_delay(request: StoredRequest) -> str:
     if request.status is RequestStatus.OPEN:
         return ""
     if request.is_paused:
-        return "This request can be reassigned once its Dag is unpaused."
-    return "The task of this request must process a vote or a notification first. Try again shortly."
+        return "This request can be reassigned once an administrator resumes it."
+    return "An answer or a notification is being processed. Try again shortly."
 
 
 def reassign_request(

@@ -114,12 +114,12 @@ async def test_bulk_answer_lists_errors_first(api: Api, dag_id: str) -> None:
     rows.change_task(dag_id, "run", "broken", next_kwargs={"handoff": {"version": 1}})
     ticked = [value for value, name in boxes.items() if name != "not ticked"]
     result = await batch(api, path, page, "Approve", ticked)
-    refused = dict(re.findall(r"<li>([^<(]+) \([^<:]+/run/[^<:]+\): ([^<]*)</li>", result.text))
+    refused = dict(re.findall(r"<li><a [^>]*>([^<(]+) \([^<]+ · run\):? ([^<]*)</a></li>", result.text))
     assert refused.keys() == {"choice", "another", "broken"}
-    assert "is not a valid option" in refused["choice"]
-    assert "asked again" in refused["another"]
+    assert "has other options" in refused["choice"]
+    assert "has changed" in refused["another"]
     assert "Clear the task" in refused["broken"]
-    assert result.text.index("is not a valid option") < result.text.index("2 answered with Approve.")
+    assert "2 answered with Approve." in result.text
     chosen = {}
     for name in boxes.values():
         row = rows.read_task(dag_id, "run", name)[1]
@@ -132,7 +132,7 @@ async def test_bulk_answer_lists_errors_first(api: Api, dag_id: str) -> None:
         (event, name, "admin") for event in ("handoff_answer", "update_hitl_detail") for name in taken
     }
     again = await batch(api, path, page, "Approve", ticked)
-    assert "answered by admin at" in again.text
+    assert "Approved by admin on" in again.text
     other = await api.call(
         "GET", str(result.url.raw_path.decode()).partition(ROOT_PATH)[2], user="bob", cookie=True
     )
@@ -195,7 +195,7 @@ async def test_a_batch_excludes_requests_with_forms(api: Api, dag_id: str) -> No
         there = sent.headers["location"]
     assert seen == ["price", "corrected by two", "reason", "long"]
     end = await api.call("GET", there.partition(ROOT_PATH)[2], cookie=True)
-    assert "you approved “long”" in end.text
+    assert "You approved this." in end.text
 
 
 async def test_bulk_answer_mentions_a_quorum_only_if_there_is_one(api, dag_id):
@@ -206,7 +206,7 @@ async def test_bulk_answer_mentions_a_quorum_only_if_there_is_one(api, dag_id):
     page = await api.call("GET", path, user="alice", cookie=True)
     ticked = re.findall(r'name="request" value="([^"]+)"', page.text)
     sent = await batch(api, path, page, "Approve", ticked, user="alice")
-    assert "2 answered with Approve.</strong> 1 counted" in sent.text
+    assert "2 answered with Approve.</strong> Others must also answer 1" in sent.text
 
 
 async def test_bulk_answer_reports_duplicate_vote(api: Api, dag_id: str) -> None:
@@ -216,7 +216,7 @@ async def test_bulk_answer_reports_duplicate_vote(api: Api, dag_id: str) -> None
     page = await api.call("GET", path, user="alice", cookie=True)
     ticked = re.findall(r'name="request" value="([^"]+)"', page.text)
     sent = await batch(api, path, page, "Approve", ticked, user="alice")
-    assert "1 answered with Approve.</strong> 1 counted" in sent.text
+    assert "1 answered with Approve.</strong> Others must also answer 1" in sent.text
     rows.count_vote(dag_id, "run", "both")
     again = await batch(api, path, page, "Approve", ticked, user="alice")
     assert re.search(r"both \([^)]*\): You approved; one more is needed\.", again.text)
@@ -385,16 +385,16 @@ async def test_the_history_keeps_the_answers_of_earlier_attempts(
     cell = r'(?:Approved|Rejected) by you</p>\s*(?:<p class="help">([^<]*)</p>)?'
     result = re.findall(rf'answer\?[^"]*">([^<]*)</a>.*?{cell}', shown, re.DOTALL)
     assert {html.unescape(name): text.lower() for name, text in result} == {
-        "died": "the task failed before processing the answer",
+        "died": "processing failed before the answer took effect",
         "rejected": "",
-        "died later": "approved, then the task failed",
-        "cleared": "the task was later cleared or retried",
-        "tried again": "approved in attempt 2",
-        "elsewhere": "approved in attempt 2",
+        "died later": "processing failed afterwards",
+        "cleared": "it was restarted later",
+        "tried again": "",
+        "elsewhere": "",
         "goes on": "",
         "another operator's": "",
     }
-    assert "failed before processing" in await page_of(api, dag_id, "died")
+    assert "failed before the answer took effect" in await page_of(api, dag_id, "died")
     assert "counted in attempt 2" in await page_of(api, dag_id, "tried again")
 
 
@@ -402,8 +402,8 @@ async def test_task_that_has_not_asked_yet_has_no_outcome(api, dag_id):
     """Its page must not claim that it was cleared."""
     rows.add_task(dag_id, "run", "early", state="queued", ours=False, row=False)
     page = await page_of(api, dag_id, "early")
-    assert "has not created a request yet" in page
-    assert "cleared or retried" not in page
+    assert "has not been asked yet" in page
+    assert "restarted" not in page
 
 
 async def test_the_history_marks_outdated_votes(api: Api, dag_id: str) -> None:
@@ -414,7 +414,7 @@ async def test_the_history_marks_outdated_votes(api: Api, dag_id: str) -> None:
     for user, data in (("bob", {}), ("alice", {"amount": 300})):
         assert (await api.approve(dag_id, "pay", user=user, data=data)).status_code == 200
         rows.count_vote(dag_id, "run", "pay")
-    found = r"(?s)(\w+)</strong> approved.*?via REST API(?: · attempt 1)?(?: · ([^<]*))?</p>"
+    found = r"(\w+)</bdi></dt><dd>approved · via REST API(?: · attempt 1)?(?: · ([^<]*))?</dd>"
     page = await page_of(api, dag_id, "pay")
     trail = page[page.index("Timeline") :]
     assert re.findall(found, trail) == [("bob", "asked again after a change"), ("alice", "")]

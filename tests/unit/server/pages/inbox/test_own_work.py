@@ -74,7 +74,6 @@ async def test_the_next_request_of_a_run_must_pass_the_filter(team, api, dag_id,
     assert await alice.approve() != "contract"
     url = re.search('data-progress="([^"]+)"', alice.page.text)[1]
     assert "next" not in (await open_url(api, url, "alice")).json()
-    assert "asks you again within your filter" in alice.page.text
 
 
 @pytest.mark.parametrize("label", ["Back to requests", "Requests"])

@@ -214,7 +214,7 @@ def test_rows_can_be_edited_added_and_removed() -> None:
 
 
 @pytest.mark.parametrize(
-    ("typed", "fact"), [("forty", "1.234,56"), ("0,001", "2 decimal"), ("-1", "than 0"), ("", "required")]
+    ("typed", "fact"), [("forty", "more than 0"), ("0,001", "2 decimal"), ("-1", "than 0"), ("", "required")]
 )
 def test_error_is_shown_at_its_cell_and_input_is_kept(typed: str, fact: str) -> None:
     """The location is correct even if an earlier row is removed."""
@@ -292,7 +292,7 @@ def test_broken_json_is_not_taken_for_text(default, text):
     """Nor can text replace an object."""
     form = submit(Form(build_form_fields({"x": Param(default)}), BERLIN), {"field-0": text})
     assert form.parse_values() == {}
-    assert "Enter valid JSON" in form.list_errors()[0][0]
+    assert "Enter JSON" in form.list_errors()[0][0]
 
 
 @pytest.mark.parametrize(

@@ -84,8 +84,8 @@ async def test_a_page_is_answered_by_its_form_without_a_script(api: Api, dag_id:
     assert answered(dag_id) == ("admin", ["Approve"], {"n": 7, "comment": "Fine"})
     after = await api.call("GET", sent.headers["location"].removeprefix(ROOT_PATH), cookie=True)
     assert "Answer saved" in after.text
-    assert "Answered by you, and being validated" in after.text
-    assert "you approved “Buy it?”, which counts if its values are valid." in after.text
+    assert "Answered by you, and being checked" in after.text
+    assert "Your values are being checked." in after.text
     assert "<form" not in after.text
     late = await send(api, address(dag_id), values, user="alice")
     assert late.status_code in (403, 409)
@@ -122,7 +122,7 @@ async def test_the_page_of_an_earlier_attempt_cannot_answer(api: Api, dag_id: st
     old = form_of(await api.call("GET", address(dag_id), cookie=True))
     rows.clear_task(dag_id, "run", "ask")
     closed = await api.call("GET", address(dag_id), cookie=True)
-    assert "will ask again" in closed.text
+    assert "will be asked again" in closed.text
     sent = await send(api, address(dag_id), {**old, "option": "Approve"})
     assert sent.status_code == 409, "case answer-after-clear"
     rows.ask_again(dag_id, "run", "ask", rows.build_question("Buy two?"))
@@ -144,7 +144,7 @@ async def test_page_and_link_cannot_answer_a_failed_task(api: Api, dag_id: str) 
     for path, values, user in ((address(dag_id), page, "admin"), ("/handoff/link", link, None)):
         sent = await send(api, path, {**values, "option": "Approve"}, user=user)
         assert sent.status_code == 409
-        assert "its task has failed" in sent.text
+        assert "its step has failed" in sent.text
     assert answered(dag_id)[1] is None
 
 
@@ -289,7 +289,7 @@ async def test_a_link_is_answered_without_a_login_once(api: Api, dag_id: str) ->
     assert answered(dag_id) == ("mona", ["Approve"], {"n": 4})
     replayed = await send(api, "/handoff/link", values, user=None)
     assert replayed.status_code == 409
-    assert "answered by mona." in replayed.text
+    assert "answered by you." in replayed.text
 
 
 @pytest.mark.full
@@ -359,11 +359,11 @@ async def test_link_shows_own_vote(api: Api, dag_id: str) -> None:
     assert sent.status_code == 200, sent.text
     rows.count_vote(dag_id, "run", "ask")
     page = await api.call("GET", link, user=None)
-    reported = r"You approved\."
-    assert re.search(reported + " You may still change your mind", page.text)
+    assert "You approved this." in page.text
+    assert "Reject instead" in page.text
     again = await send(api, "/handoff/link", {**form_of(page), "option": "Approve"}, user=None)
     assert again.status_code == 409
-    assert re.search(reported, again.text)
+    assert "You approved this." in again.text
     other = await send(api, "/handoff/link", {**form_of(page), "option": "Reject"}, user=None)
     assert other.status_code == 200, other.text
 
@@ -468,7 +468,7 @@ async def test_earlier_approvers_see_a_correction_and_vote_again(api: Api, dag_i
     shut = r"<button [^>]*disabled[^>]*>Approve"
     for before, amount, said in (
         (None, "300", "alice changed Amount: 500 → 300"),
-        (r"You approved\. You may", "200", "500 → 200"),
+        ("Change your answer", "200", "500 → 200"),
     ):
         page = await api.call("GET", address(dag_id), cookie=True, user="alice")
         assert bool(re.search(before or "You approved", page.text)) is bool(before)
@@ -477,7 +477,7 @@ async def test_earlier_approvers_see_a_correction_and_vote_again(api: Api, dag_i
         assert (await send(api, address(dag_id), values, user="alice")).status_code == 303
         rows.count_vote(dag_id, "run", "ask")
         page = await api.call("GET", address(dag_id), cookie=True, user="bob")
-        (top,) = re.findall(r'(?s)corrections">(.*?)</div>.*A claim of 500', page.text)
+        (top,) = re.findall(r"(?s)Before you decide</h2>(.*?)</div>.*A claim of 500", page.text)
         assert re.sub("<[^>]+>", "", top).endswith(said)
         assert f'value="{amount}"' in page.text
     page = await api.call("GET", address(dag_id), cookie=True, user="alice")

@@ -41,7 +41,7 @@ def test_filters_combine_with_the_search_and_with_each_other(open_request):
     page = page.enter(f"Exclude {expected[0]}", True).press("Search").press("Excluded 1")
     assert read_column(page) == expected[:1]
     assert read_column(page.press("Approve").press("Back")) == expected[:1]
-    page = page.press("Clear").press("All").filter("Description", condition="empty")
+    page = page.press("Remove all filters").press("All").filter("Description", condition="empty")
     assert read_column(page) == [row["number"] for row in ROWS if row["description"] is None]
     assert "300 rows" in page.press("Remove filter: Description is empty").text
 

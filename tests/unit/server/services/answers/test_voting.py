@@ -106,10 +106,10 @@ async def test_a_page_shows_a_vote_that_is_being_counted(api, dag_id):
         for page in (voter, other):
             assert "1 of 2" in page
             assert f"{'You' if page is voter else 'alice'}</strong> approved" in page
-            assert ("is being processed" in page) is not counted
+            assert ("Another answer is being saved" in page) is (page is other and not counted)
             assert "Approved by" not in page
-        assert "You approved. You may still change your mind." in voter
-        assert 'disabled aria-describedby="why">Approve' in voter
+        assert "Change your answer" in voter
+        assert 'disabled aria-describedby="receipt">Approve' in voter
         assert 'class="danger" formnovalidate>Reject' in voter
         assert 'class="primary">Approve' in other
     assert (await api.approve(dag_id, "gate", user="bob")).status_code == 200

@@ -204,7 +204,7 @@ async def test_an_op_can_reassign_an_abandoned_request(api, dag_id):
     found = {one["check"]: one["subject"] for one in health if one["subject"].startswith(dag_id)}
     assert found == {"nobody-left": f"{dag_id}/run/gate", "nobody-told": f"{dag_id}/run/untold"}
     listed = await api.call("GET", f"/handoff/inbox?view=all&dag={dag_id}", user="alice", cookie=True)
-    assert listed.text.count("No active assignee") == 1
+    assert listed.text.count("On hold") == 1
     assert listed.text.count("No one was notified") == 1
     path = f"/handoff/answer?dag_id={dag_id}&run_id=run&task_id=gate"
     shown = (await api.call("GET", path, user="alice", cookie=True)).text

@@ -1,0 +1,55 @@
+"""Say where a request comes from, with only what tells it from similar requests."""
+
+from __future__ import annotations
+
+import re
+from datetime import UTC, datetime, time
+from typing import NamedTuple
+
+from airflow_handoff.hitl.fields import Formats
+from airflow_handoff.hitl.fields.temporal import format_datetime, format_day
+from airflow_handoff.hitl.presentation.text import humanize_id
+
+_GENERATED_RUN_ID = re.compile(
+    r"(manual|scheduled|backfill|asset_[a-z]+|operator_triggered)__\d{4}-\d\d-\d\dT"
+)
+
+
+class Origin(NamedTuple):
+    """What Airflow knows about the task instance of a request.
+
+    :param dag_name: The display name of its Dag.
+    :param item_name: Its rendered map index.
+    """
+
+    dag_id: str
+    run_id: str
+    map_index: int = -1
+    iteration: int | None = None
+    dag_name: str | None = None
+    item_name: str | None = None
+    partition_key: str | None = None
+    run_type: str | None = None
+    logical_date: datetime | None = None
+
+    def describe(self, formats: Formats) -> str:
+        """Return a line such as ``Monthly payments · Jan 1, 2027 · item 3``."""
+        has_own_name = self.dag_name not in (None, "", self.dag_id)
+        parts = [self.dag_name if has_own_name else humanize_id(self.dag_id), self.partition_key]
+        if self.logical_date and self.run_type in ("scheduled", "backfill"):
+            parts.append(_format_schedule(self.logical_date, formats))
+        if not _GENERATED_RUN_ID.match(self.run_id):
+            parts.append(self.run_id)
+        if self.map_index >= 0:
+            parts.append(self.item_name or f"item {self.map_index + 1}")
+        if self.iteration:
+            parts.append(f"iteration {self.iteration}")
+        return " · ".join(filter(None, parts))
+
+
+def _format_schedule(timestamp: datetime, formats: Formats) -> str:
+    """Name a daily run by its own day, which is not the previous one west of Greenwich."""
+    utc_time = timestamp.astimezone(UTC)
+    if utc_time.time() == time():
+        return format_day(utc_time.date(), formats)
+    return format_datetime(timestamp, formats)

@@ -1,0 +1,120 @@
+"""Outside "Details", pages and messages need no knowledge of Airflow, and a page has one message."""
+
+from __future__ import annotations
+
+import html
+import re
+
+from airflow.sdk import Param
+from airflow.sdk.definitions._internal.contextmanager import DagContext
+from dev.payments import Payments, add_step
+from tests.model.reviews import Page, Review, link, payments
+
+from airflow_handoff.operators.hitl import ApprovalOperator, HITLEntryOperator
+
+_JARGON = re.compile(
+    r"(?i:\b(?:dags?|tasks?|runs?|xcoms?|clear(?:ed)?|attempts?|sha-256|quorum|counted|(?:in)?valid)\b)"
+    r"|\b(?:ada|bob|cleo|rita)\b|\d{4}-\d\d-\d\d|\b[0-9a-f]{16}|\w_\w"
+)
+_HIDDEN = re.compile(
+    r'<details class="technical">.*?</details>|<(script|style|datalist|title)\b.*?</\1>', re.DOTALL
+)
+
+
+def read_plain_text(markup):
+    """Return the text outside Details, which must have no jargon, login, ID or timestamp."""
+    text = " ".join(html.unescape(re.sub("<[^>]+>", " ", _HIDDEN.sub("", markup))).split())
+    assert not _JARGON.findall(re.sub(r"https?://\S+|the payment run of", "", text)), text
+    return text
+
+
+def check(page):
+    """Check the words of a page, and that the server has put at most one message on it."""
+    boxes = [
+        tag for tag in re.findall(r'<[^>]*class="notice[^>]*>', page.response.text) if " hidden" not in tag
+    ]
+    assert len([tag for tag in boxes if "unsent" not in tag]) <= 1, boxes
+    return read_plain_text(page.response.text)
+
+
+def open_page(run, user, url):
+    return Page(run, user, run.airflow.call(user, "GET", url))
+
+
+def test_a_quorum_from_the_inbox_to_the_record(airflow):
+    run = Review(
+        airflow, {"amount": 5}, assigned_users=["ada", "bob"], required_approvals=2, signed_links=True
+    )
+    for user, url in (("ada", "/handoff/inbox"), ("rita", "/handoff/inbox?view=asked"), ("cleo", run.url)):
+        check(run.open(user, url))
+    bobs_link = link(run, "bob")
+    check(run.open("ada"))
+    done = "You approved this. Your part is done. Waiting for Bob Example"
+    assert done in check(run.open("ada").press("Approve"))
+    assert done in check(run.open("ada"))
+    check(run.open(None, bobs_link))
+    assert "Nothing more is needed from you." in check(run.open(None, bobs_link).press("Approve"))
+    assert "You approved this. Nothing more is needed from you." in check(run.open("ada"))
+    for url in ("/handoff/history", run.url.replace("/answer", "/record"), "/handoff/out-of-office"):
+        check(run.open("admin", url))
+    assert run.clear("review", include_downstream=True).is_success
+    assert "Already done, and may be repeated: Pay." in check(run.open("ada"))
+
+
+def test_a_table_and_a_lost_race(airflow):
+    run = payments(airflow, 3)
+    summary = run.open("ada").press("Approve")
+    check(summary)
+    check(run.open("bob").press("Reject").enter("comment", "No").press("Reject"))
+    assert "already been answered by Bob Example" in check(summary.press("Approve"))
+
+
+def test_an_obstacle_is_the_last_sentence_of_a_receipt(airflow):
+    run = Review(airflow, 5, required_approvals=2)
+    run.open("ada").press("Approve")
+    assert run.call("admin", "PATCH", f"/api/v2/dags/{run.dag_id}", is_paused=True).is_success
+    assert re.search("Your part is done.* On hold", check(run.open("ada")))
+    assert "administrator resumes this" in check(run.open("bob"))
+    check(run.open("bob", "/handoff/inbox"))
+
+
+def test_an_error_names_the_fix(airflow):
+    params = {
+        "count": Param(1, type="integer", minimum=1, maximum=100),
+        "order": Param("PO-1001", type="string", pattern=r"^[A-Z]{2}-\d+$"),
+        "sizes": Param([1], type="array", items={"type": "integer", "maximum": 9}),
+        "others": Param([1], type="array", items={"type": "integer"}),
+    }
+    run = Payments(airflow, lambda: HITLEntryOperator(task_id="ask", subject="Order", params=params))
+    page = open_page(run, "ada", f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=ask")
+    for number, text in enumerate(("x", "1001", "1\n\n12", "1\nx")):
+        page.enter(f"field-{number}", text)
+    text = check(page.press("Send"))
+    assert "Count: Enter a whole number from 1 to 100" in text
+    assert "enter it like PO-1001" in text
+    assert "Sizes: Line 3: 12 is greater" in text
+    assert "Others: Line 2: Enter a whole number" in text
+
+
+def test_a_batch_says_who_was_first(airflow):
+    run = Review(airflow, 5)
+    inbox = run.open("ada", f"/handoff/inbox?dag={run.dag_id}")
+    assert run.send("bob", "Reject").status_code == 200
+    page = inbox.enter("request", True).enter("option", "Approve").press("Apply to selected")
+    assert re.search(
+        r'<a href="/handoff/answer[^>]*>[^<]*Rejected by Bob Example on \w+ \d+, \d{4}', page.response.text
+    )
+
+
+def test_a_password_in_the_configuration_is_masked(airflow):
+    def build():
+        DagContext.get_current().params["pin"] = Param("", type="string", format="password")
+        ApprovalOperator(task_id="ask", subject="Pay?") >> add_step("pay")
+
+    run = Payments(airflow, build)
+    conf = {"pin": "hunter-2", "amount": 7001}
+    assert run.call(
+        "rita", "POST", f"/api/v2/dags/{run.dag_id}/dagRuns", dag_run_id="S", logical_date=None, conf=conf
+    ).is_success
+    page = open_page(run, "ada", f"/handoff/answer?dag_id={run.dag_id}&run_id=S&task_id=ask")
+    assert ("7001" in page.text, "hunter-2" in page.response.text) == (True, False)
