@@ -6,7 +6,7 @@ from datetime import timedelta
 
 import pytest
 from airflow.providers.standard.operators import hitl as standard
-from airflow.sdk import Asset, AssetAlias, task, task_group
+from airflow.sdk import Asset, AssetAlias, TaskGroup, task, task_group
 from dev.payments import Payments, add_step, invoices, pay, review
 from tests.model.test_next_steps import read_effects, read_sentences
 
@@ -46,7 +46,9 @@ def test_rejection_before_a_join_is_recorded_and_fails_without_retries(airflow):
     assert read_effects(run) == {"Approve": "Runs: prepare.", "Reject": "Fails this task."}
     run.answer("ask", "Reject")
     assert (run.state("ask"), run.state("pay"), run.paid) == ("failed", "upstream_failed", [])
-    assert all(word in str(airflow.last_error) for word in (" pay ", "none_failed.", "fail_on_reject=True"))
+    assert all(
+        word in str(airflow.last_error) for word in (" pay ", "ignore_findings(pay,", "fail_on_reject=True")
+    )
     assert '"outcome": "rejected"' in airflow.read_audit_log(run.dag_id)
     run.clear("ask", include_downstream=True)
     run.answer("ask", "Approve")
@@ -145,6 +147,48 @@ def test_rejected_table_is_dropped_only_if_the_trigger_rule_asks_for_it(airflow,
     assert sorted(run.paid) == list(dropped)
 
 
+@pytest.mark.parametrize(("first", "paid"), [("Reject", []), ("Approve", [["A", "B", "C"]])])
+def test_join_over_the_input_runs_only_if_an_item_is_approved(airflow, first, paid):
+    def build():
+        items = invoices()
+        bookings = task(task_id="book")(lambda item: None).expand(item=review.expand(invoice=items))
+        bookings >> pay.override(trigger_rule=MIN_ONE)(items)
+
+    run = Payments(airflow, build)
+    for index, option in enumerate((first, "Reject", "Reject")):
+        run.answer("review", option, index=index)
+    assert (run.paid, run.state("pay")) == (paid, "success" if paid else "skipped")
+
+
+@pytest.mark.parametrize(("option", "dropped"), [("Reject", ""), ("Approve", "ABC")])
+def test_rejected_table_is_not_dropped_behind_an_unmapped_step(airflow, option, dropped):
+    def build():
+        tables = invoices()
+        backups = task(task_id="backup")(lambda table: None).expand(table=review.expand(invoice=tables))
+        backups >> add_step("verify") >> pay.expand(value=tables)
+
+    run = Payments(airflow, build)
+    assert "Reject fails" in read_sentences(run, "review", 1)
+    for index, answer in enumerate(("Approve", option, "Approve")):
+        run.answer("review", answer, index=index)
+    assert sorted(run.paid) == list(dropped)
+
+
+@pytest.mark.compat
+@pytest.mark.parametrize(("option", "paid"), [("Reject", []), ("Approve", [4200])])
+def test_join_with_a_rule_from_default_args_needs_the_approval(airflow, option, paid):
+    def build():
+        with TaskGroup("group", default_args={"trigger_rule": MIN_ONE}, prefix_group_id=False):
+            approval = ask()
+            approval >> add_step("prepare") >> pay(total())
+            approval >> add_step("publish", trigger_rule="all_done")
+
+    run = Payments(airflow, build)
+    assert "Reject fails" in read_sentences(run)
+    run.answer("ask", option)
+    assert (run.paid, run.state("publish")) == (paid, "success" if paid else "skipped")
+
+
 # -- Assets
 
 
@@ -178,28 +222,17 @@ def test_rejection_by_timeout_emits_no_event_through_an_alias(airflow):
 # -- Corrections
 
 
-@pytest.mark.parametrize(("value", "state", "paid"), [(399, "failed", []), (4200, "success", [4200])])
-def test_input_is_paid_only_if_nobody_has_corrected_it(airflow, value, state, paid):
-    def build():
-        amount = total()
-        review.override(edit=True, retries=1)(amount) >> pay(amount)
-
-    run = Payments(airflow, build)
-    run.answer("review", "Approve", value=value)
-    assert (run.state("review"), run.paid) == (state, paid)
-
-
 @pytest.mark.parametrize("is_formatted", [False, True])
-def test_correction_is_lost_in_an_f_string_and_beside_a_reader_of_the_votes(airflow, is_formatted):
+def test_nobody_is_asked_for_a_correction_that_only_a_reader_of_the_votes_follows(airflow, is_formatted):
     def build():
         amount = total()
-        result = review.override(edit=True)(amount)
+        result = review.override(edit=True, retries=1)(amount)
         result >> pay(f"pay {amount}" if is_formatted else amount)
         task(task_id="notify")(lambda votes: None)(result["votes"])
 
     run = Payments(airflow, build)
-    run.answer("review", "Approve", value=399)
     assert (run.state("review"), run.paid) == ("failed", [])
+    assert "pay takes the input of review" in str(airflow.last_error)
 
 
 # -- Replaced items

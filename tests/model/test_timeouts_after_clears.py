@@ -141,3 +141,20 @@ def test_the_notice_does_not_credit_an_item_with_the_work_of_another(airflow):
     assert "You approved a request with different content" in new_page
     assert "You approved it" in old_page
     assert "Already done" not in new_page + old_page
+
+
+@pytest.mark.parametrize(("amount", "paid"), [(420, []), (399, [399])])
+@pytest.mark.parametrize("decider", ["timeout", "rule"])
+def test_another_subject_does_not_make_a_rejected_result_new(airflow, decider, amount, paid):
+    data = {"amount": 420, "time": "09:00"}
+    arguments = AUTOMATIC if decider == "timeout" else {"approve_if": lambda _: data["time"] != "09:00"}
+
+    def compute():
+        return Question(subject=f"Pay, as of {data['time']}?", result=data["amount"])
+
+    run = Payments(airflow, lambda: pay(task.approval(task_id="review", **arguments)(compute)()))
+    run.answer("review", "Reject")
+    data.update(amount=amount, time="10:00")
+    run.clear("review", include_downstream=True)
+    time_out(run)
+    assert run.paid == paid

@@ -26,7 +26,7 @@ ANSWERS = {
 ANSWERS_ON_OLDEST = ANSWERS | {"required_param": [("ask", -1, "Approve", {"table": "orders"})]}
 IN_CI = {"either_answer"}
 #: The keys that Handoff adds to the return value. The migration page lists these differences.
-ADDED = {"timedout", "comment"}
+ADDED = {"timedout", "outcome", "comment"}
 #: The Dag params that the standard provider adds to the form on Airflow 3.1.
 DAG_PARAMS = {"required_param": "table", "own_page": "note", "default_args": "ticket"}
 

@@ -43,6 +43,18 @@ def test_editable_result_that_no_task_reads_can_be_approved(upgraded):
     assert wait_for_result(upgraded, "unread_approved", "pay") == 420
 
 
+def test_correction_that_no_task_reads_stops_the_payment(upgraded):
+    """The next task would pay 420."""
+    answer(upgraded, "unread_corrected", "review", "Approve", value=399)
+    upgraded.wait_tasks("unread_corrected", "open", {"review": "failed", "pay": "upstream_failed"})
+
+
+def test_rejection_stops_a_join_with_an_inherited_rule(upgraded):
+    """0.13.0 would have run it."""
+    answer(upgraded, "inherited_rejected", "approve", "Reject")
+    upgraded.wait_tasks("inherited_rejected", "open", {"approve": "failed", "pay": "upstream_failed"})
+
+
 def test_join_with_an_inherited_rule_runs_after_an_approval(upgraded):
     """Its other parent is not upstream of the approval."""
     answer(upgraded, "inherited_approved", "approve", "Approve")

@@ -126,7 +126,7 @@ def fetch_turned_away(ti: Any) -> list[Any]:
 
 
 def fetch_earlier_decision(ti: Any, question: Iterable[object]) -> Mapping[str, Any] | None:
-    """Return how a question was decided before the task was cleared, given its ``QuestionIdentity``."""
+    """Return how a question was decided before the task was cleared, given what identifies it."""
     reply = comms.pull_from_database(ti, Call.EARLIER_DECISION + encode_json(list(question)))
     return reply["decision"] if reply else None
 

@@ -20,7 +20,12 @@ from airflow_handoff._request.parsing import dagchecks, dagwarnings
 from airflow_handoff._request.parsing.arguments import is_literal
 from airflow_handoff._request.policy import list_nested_values
 from airflow_handoff._schema import formats
-from airflow_handoff.compat.structure import MappedOperator, list_expand_inputs
+from airflow_handoff.compat.structure import (
+    MappedOperator,
+    inherits_trigger_rule,
+    list_expand_inputs,
+    may_skip_one_path,
+)
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.findings import is_finding_ignored
 from airflow_handoff.hitl import task_rules
@@ -117,19 +122,25 @@ def _add_rejection_rules(
     rules: task_rules.TaskRules, task: Operator, operator_args: Mapping[str, Any]
 ) -> task_rules.TaskRules:
     """Return the record with what a serialized Dag does not reveal about the effect of a rejection."""
-    return msgspec.structs.replace(
-        rules,
-        unprotected_tasks=tuple(dagwarnings.list_tasks_that_fail_rejections(task, operator_args)),
-        intended_joins=tuple(list_intended_joins(task)),
-    )
+    unprotected_ids = dagwarnings.list_tasks_that_fail_rejections(task, operator_args)
+    return add_joins(msgspec.structs.replace(rules, unprotected_tasks=tuple(unprotected_ids)), task)
 
 
-def list_intended_joins(task: Operator) -> list[str]:
-    """Return the downstream tasks that silence the finding ``runs-after-rejection``."""
+def add_joins(rules: task_rules.TaskRules, task: Operator) -> task_rules.TaskRules:
+    """Return the record of an approval or a summary with what it knows about the joins after it."""
     dag = task.get_dag()
-    tasks = dag.task_dict if dag else {}
-    task_ids = {name for name, other in tasks.items() if is_finding_ignored(other, "runs-after-rejection")}
-    return sorted(task_ids and task_ids & task.get_flat_relative_ids(upstream=False))
+    tasks = dag.tasks if dag else []
+    joins = [other for other in tasks if other.trigger_rule in task_rules.JOIN_RULES]
+    if not joins:
+        return rules
+    downstream_ids = task.get_flat_relative_ids(upstream=False)
+    joins = sorted((join for join in joins if join.task_id in downstream_ids), key=lambda join: join.task_id)
+    after_skips = set[str]().union(
+        *(other.get_flat_relative_ids(upstream=False) for other in tasks if may_skip_one_path(other))
+    )
+    intended = [join.task_id for join in joins if is_finding_ignored(join, "runs-after-rejection")]
+    explained = [join.task_id for join in joins if join.task_id in after_skips or inherits_trigger_rule(join)]
+    return msgspec.structs.replace(rules, intended_joins=tuple(intended), explained_joins=tuple(explained))
 
 
 def _add_item_order(rules: task_rules.TaskRules, task: Operator) -> task_rules.TaskRules:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import fields
 from typing import TYPE_CHECKING, Any
 
-from airflow.sdk import BaseNotifier, BaseOperator
+from airflow.sdk import BaseOperator
 
 from airflow_handoff._arguments import effective, mapping, overrides, spelling
 from airflow_handoff._checks.tasks import (
@@ -16,6 +16,7 @@ from airflow_handoff._checks.tasks import (
     predict_timeout_action,
 )
 from airflow_handoff._request import conditions
+from airflow_handoff._request.functions import can_bind, takes_review
 from airflow_handoff._request.parsing.arguments import is_literal
 from airflow_handoff.compat.structure import MappedOperator
 from airflow_handoff.hitl.policy import FIELDS
@@ -102,10 +103,13 @@ def find_silent_reminders(request: RequestTask) -> Problems:
 
 
 def find_notifier_classes(request: RequestTask) -> Problems:
-    """A notifier is a class instead of an instance, as in ``notifiers=RequestMail``."""
+    """A notifier is a class instead of an instance, as in ``notifiers=RequestMail``.
+
+    The task fails before it asks.
+    """
     names = [name for name in request.arguments if name.endswith("notifiers") or name == "escalation"]
     for notifier in (value for name in names for value in request.list_values(name)):
-        if isinstance(notifier, type) and issubclass(notifier, BaseNotifier):
+        if isinstance(notifier, type) and any("__call__" in vars(cls) for cls in notifier.__mro__):
             yield (
                 request.task,
                 f"{request.task_id} has the class {notifier.__name__} as a notifier, which sends nothing.",
@@ -129,6 +133,13 @@ def find_invalid_condition(request: RequestTask) -> Problems:
     if conditions.choose_call(condition, has_result=has_result) is None:
         signature = conditions.describe_parameters(condition)
         yield request.task, f"{request.task_id} will fail, because approve_if takes {signature}."
+
+
+def find_invalid_revise(request: RequestTask) -> Problems:
+    """The function in ``revise`` has the wrong parameters. The task fails before it asks."""
+    function = request.arguments.get("revise")
+    if callable(function) and not (can_bind(function, None, None) or takes_review(function)):
+        yield request.task, f"revise of {request.task_id} takes {conditions.describe_parameters(function)}."
 
 
 def find_invalid_arguments(dag: CheckedDag) -> Problems:

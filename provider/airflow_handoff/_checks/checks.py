@@ -22,7 +22,10 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-_CORRECTION_REMEDY = "Pass the approval's result, as in `pay(review(amount))`."
+_CORRECTION_REMEDY = (
+    "Pass the approval's result, as in `pay(review(amount))`. Put a field that is only for the record into "
+    "`form` instead of `edit`."
+)
 
 
 class DagFinding(msgspec.Struct, frozen=True):
@@ -101,7 +104,7 @@ CHECKS = (
     Check(
         "uncorrected-input",
         _CORRECTION_REMEDY,
-        wiring.find_uncorrected_inputs,
+        find_errors=wiring.find_uncorrected_inputs,
     ),
     Check(
         "ignored-answer",
@@ -111,7 +114,8 @@ CHECKS = (
     ),
     Check(
         "never-asks",
-        "Compare inside a task that returns a boolean, and pass its result to approve_if.",
+        "Compare inside a task that returns a boolean, and pass its result to approve_if. Wrap a constant in "
+        'a function, as in `approve_if=lambda _: ENV != "prod"`.',
         find_errors=wiring.find_constant_conditions,
     ),
     Check(
@@ -177,9 +181,18 @@ CHECKS = (
         arguments.find_escalations_outside_groups,
     ),
     Check("silent-reminder", "Add notifiers or reminder_notifiers.", arguments.find_silent_reminders),
-    Check("notifier-class", "Pass an instance, as in `RequestMail()`.", arguments.find_notifier_classes),
+    Check(
+        "notifier-class",
+        "Pass an instance, as in `RequestMail()`.",
+        find_errors=arguments.find_notifier_classes,
+    ),
     Check("uncalled-task", "Call it, as in `body=describe()`.", arguments.find_uncalled_arguments),
     Check("invalid-condition", conditions.SIGNATURE_REMEDY, arguments.find_invalid_condition),
+    Check(
+        "invalid-revise",
+        "Give it the parameters (context, comment) or (context, comment, review).",
+        find_errors=arguments.find_invalid_revise,
+    ),
     Check(
         "invalid-argument",
         "Correct the task's arguments, or the cluster policy.",
@@ -227,7 +240,7 @@ def _read_running_request(running_task: Operator) -> RequestTask | None:
 
 
 def fail_for_errors(running_task: Operator) -> None:
-    """Raise :class:`WiringError` if a request would ask with fewer restrictions than its author has meant."""
+    """Raise :class:`WiringError` if a request would not hold as its author has meant."""
     request = _read_running_request(running_task)
     if request and (error := next(_find_errors(request), None)):
         raise WiringError(
@@ -237,7 +250,7 @@ def fail_for_errors(running_task: Operator) -> None:
 
 
 def fail_for_lost_correction(running_task: Operator) -> None:
-    """Raise :class:`WiringError` if the work after a corrected approval can only use its input."""
+    """Raise :class:`WiringError` if a correction is lost. Releases before 0.14 asked all the same."""
     request = _read_running_request(running_task)
     if request is None or wiring.may_pass_on_result(request):
         return

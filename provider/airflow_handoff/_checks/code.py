@@ -7,7 +7,6 @@ import dis
 import functools
 import importlib.util
 import inspect
-import itertools
 import sys
 from collections.abc import Iterable, Iterator, Mapping
 from types import CodeType, FunctionType, MethodType, ModuleType
@@ -51,18 +50,6 @@ def summarize_methods(operator_class: type, names: tuple[str, ...]) -> CodeSumma
 def list_custom_classes(cls: type) -> list[type]:
     """Return a class and its bases, except those of Python, Airflow and Handoff."""
     return [base for base in cls.__mro__ if not _is_known_module(base.__module__)]
-
-
-def find_returned_names(function: object) -> set[str]:
-    """Return the variables that a function returns as they are."""
-    if not isinstance(function, FunctionType):
-        return set()
-    instructions = dis.get_instructions(inspect.unwrap(function))
-    return {
-        load.argval
-        for load, following in itertools.pairwise(instructions)
-        if following.opname == "RETURN_VALUE" and load.opname.startswith("LOAD_FAST")
-    }
 
 
 class _CodeReader:

@@ -29,7 +29,14 @@ def find_joins_after_rejection(dag: CheckedDag) -> Problems:
     for run, rejection in _list_rejections(dag):
         finder = rejections.JoinFinder(run)
         task_id = run.node.task_id
-        for join in finder.iter_running_joins(run.follow_decision(rejection)):
+        joins = list(finder.iter_running_joins(run.follow_decision(rejection)))
+        batch_ids = rejections.find_batch_joins(run.graph, task_id).difference(join.task_id for join in joins)
+        for name in sorted(batch_ids):
+            sentence = (
+                f"{name} also runs if {task_id} rejects some items. Only rejecting all of them skips it."
+            )
+            yield dag.tasks_by_id[name], sentence
+        for join in joins:
             name = join.task_id
             reason = _explain_start(finder, join)
             sentence = f"{name} runs after {task_id} is rejected, because {reason}."

@@ -48,8 +48,7 @@ def _describe_task(task: Operator) -> dict[str, Any]:
         "outlets": bool(task.outlets),
     }
     if hasattr(effective.get_operator_class(task), "_approval_summary"):
-        intended_joins = tuple(record.list_intended_joins(task))
-        rules = msgspec.structs.replace(task_rules.build_task_rules({}), intended_joins=intended_joins)
+        rules = record.add_joins(task_rules.build_task_rules({}), task)
         fields[task_rules.RECORD_FIELD] = rules.serialize()
     if isinstance(task, MappedOperator):
         fields |= {"_is_mapped": True, "_expand_input_attr": "input", "input": _describe_expand_input(task)}

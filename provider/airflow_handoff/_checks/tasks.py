@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, cast
 
@@ -29,6 +29,7 @@ if TYPE_CHECKING:
 Problems = Iterator[tuple["Operator", str]]
 
 _STANDARD_MODULE = "airflow.providers.standard.operators.hitl"
+_PROGRAM_MODULES = ("airflow_handoff.operators.runtime", "airflow_handoff._native.dags")
 _STANDARD_KINDS: dict[str, RequestKind] = {
     "ApprovalOperator": "approval",
     "HITLBranchOperator": "branch",
@@ -178,15 +179,15 @@ def find_source_ids(values: list[Any]) -> set[str]:
     return {source.task_id for source, _ in XComArg.iter_xcom_references(values)}
 
 
-def may_read_output(task: Operator, source_id: str, *, ignored_key: str | None = None) -> bool:
+def may_read_output(task: Operator, source_id: str, *, ignored_keys: Collection[str] = ()) -> bool:
     """Return whether a task takes an XCom of another, or its templates or its code may pull one.
 
-    :param ignored_key: A key that does not count as an argument.
+    :param ignored_keys: The keys that do not count as an argument.
     """
     values = [
         value
         for value in list_inputs(task)
-        if not (ignored_key and isinstance(value, XComArg) and getattr(value, "key", None) == ignored_key)
+        if not (isinstance(value, XComArg) and getattr(value, "key", None) in ignored_keys)
     ]
     if source_id in find_source_ids(values):
         return True
@@ -194,7 +195,7 @@ def may_read_output(task: Operator, source_id: str, *, ignored_key: str | None =
         if source_id in pulls.task_ids or not pulls.is_complete:
             return True
     operator_class = effective.get_operator_class(task)
-    if task.operator_name == "@task.stub" or operator_class.__module__ == "airflow_handoff.operators.runtime":
+    if task.operator_name == "@task.stub" or operator_class.__module__ in _PROGRAM_MODULES:
         return True  # Its code is in another language.
     attributes = [*vars(task).values(), *getattr(task, "partial_kwargs", {}).values(), *values]
     functions = code.summarize_code(value for value in attributes if callable(value))

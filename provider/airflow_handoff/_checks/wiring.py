@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
@@ -12,10 +11,10 @@ from airflow_handoff._arguments.effective import get_enforced_arguments, get_ope
 from airflow_handoff._checks import code, pulls, tasks, templates
 from airflow_handoff._checks.tasks import Problems, RequestTask
 from airflow_handoff._request.parsing import dagchecks
-from airflow_handoff._request.parsing.arguments import is_literal, is_template
-from airflow_handoff._schema.keys import XCom
+from airflow_handoff._schema.keys import DECISION_KEYS, XCom
 from airflow_handoff._utils.text import abbreviate_names
-from airflow_handoff.compat.structure import MappedOperator, list_expand_inputs
+from airflow_handoff.compat.structure import MappedOperator
+from airflow_handoff.findings import is_finding_ignored
 from airflow_handoff.hitl.policy_fields import CONTINUE
 from airflow_handoff.hitl.question import REJECT
 
@@ -123,48 +122,68 @@ def _is_only_called(task: Operator, request: RequestTask) -> bool:
 
 
 def find_uncorrected_inputs(request: RequestTask) -> Problems:
-    """A task takes the input of an approval with ``edit`` or ``allow_exclude``, and none of its outputs.
+    """The work after an approval with ``edit`` or ``allow_exclude`` would not get its corrections.
 
-    A correction then fails the approval, unless a later task can read its result or it has ``outlets``.
+    Either nothing reads its result, or a later task takes its input without reading the result or following a
+    task that does. The approval fails before it asks.
     """
-    if not (request.arguments.get("edit") or request.arguments.get("allow_exclude")):
+    is_correctable = request.arguments.get("edit") or request.arguments.get("allow_exclude")
+    if not is_correctable or is_finding_ignored(request.task, "uncorrected-input"):
         return
+    readers = _list_readers(request)
+    later_tasks = request.task.get_flat_relatives(upstream=False)
+    is_intended = any(is_finding_ignored(task, "uncorrected-input") for task in later_tasks)
+    is_lost = not (readers or is_intended or _passes_result_itself(request))
+    served_ids = {task.task_id for task in readers}
+    served_ids = served_ids.union(*(task.get_flat_relative_ids(upstream=False) for task in readers))
     input_ids = _find_input_ids(request.task)
-    constants = _list_reviewed_constants(request.task)
     reject_ids = dagchecks.resolve_reject_branch(request.task, request.arguments.get("on_reject"))
     unvisited = sorted(request.task.downstream_task_ids.difference(reject_ids))
+    takers = []
+    workers = []
     for name in unvisited:
         task = request.dag.task_dict[name]
-        reads_result = tasks.may_read_output(task, request.task_id, ignored_key=XCom.VOTES)
-        if task.trigger_rule in _REPORTING_RULES or reads_result:
+        if name in served_ids or task.trigger_rule in _REPORTING_RULES:
             continue
-        if (
-            input_ids & _find_input_ids(task)
-            or _takes_any(task, constants)
-            or _shares_list(task, request.task)
-        ):
-            yield (
-                task,
-                f"{name} takes the input of {request.task_id}, which lacks the approver's corrections.",
-            )
-        else:
-            unvisited += sorted(task.downstream_task_ids.difference(unvisited))
+        if input_ids & _find_input_ids(task):
+            takers.append(task)
+            continue
+        if _does_work(task):
+            workers.append(task)
+        unvisited += sorted(task.downstream_task_ids.difference(unvisited))
+    for task in takers:
+        yield task, f"{task.task_id} takes the input of {request.task_id}, which lacks any corrections."
+    if is_lost and workers and not takers:
+        names = abbreviate_names([task.task_id for task in workers], 3)
+        yield (
+            request.task,
+            f"Nothing reads the result of {request.task_id}, so {names} would get no corrections.",
+        )
 
 
 def may_pass_on_result(request: RequestTask) -> bool:
-    """Return whether a later task, or a Dag that an asset starts, can read the result of a request."""
-    later_tasks = request.task.get_flat_relatives(upstream=False)
-    return bool(request.task.outlets) or any(
-        tasks.may_read_output(task, request.task_id, ignored_key=XCom.VOTES) for task in later_tasks
+    """Return whether anything can read the result of a request."""
+    return bool(_list_readers(request)) or _passes_result_itself(request)
+
+
+def _list_readers(request: RequestTask) -> list[Operator]:
+    """Return the later tasks that may read the result, and not only what was decided about it."""
+    names = request.function_code.names.union(request.list_values("edit"))
+    decision_keys = {XCom.VOTES, *(key for key in DECISION_KEYS if key not in names)}
+    return [
+        task
+        for task in request.task.get_flat_relatives(upstream=False)
+        if tasks.may_read_output(task, request.task_id, ignored_keys=decision_keys)
+    ]
+
+
+def _passes_result_itself(request: RequestTask) -> bool:
+    task = request.task
+    hook = getattr(task, "_post_execute_hook", None) or getattr(task, "partial_kwargs", {}).get(
+        "post_execute"
     )
-
-
-def _shares_list(task: Operator, approval: Operator) -> bool:
-    """Return whether both tasks expand over the same literal list."""
-    if not (isinstance(task, MappedOperator) and isinstance(approval, MappedOperator)):
-        return False
-    reviewed_lists = [value for value in list_expand_inputs(approval) if is_literal(value)]
-    return any(is_literal(value) and value in reviewed_lists for value in list_expand_inputs(task))
+    has_method = any("post_execute" in vars(cls) for cls in code.list_custom_classes(request.operator_class))
+    return bool(task.outlets or hook or has_method)
 
 
 def _find_input_ids(task: Operator) -> set[str]:
@@ -173,27 +192,6 @@ def _find_input_ids(task: Operator) -> set[str]:
     values = values or tasks.list_inputs(task)
     pulled_ids = (templates.find_pulls(task.dag, value).task_ids for value in values if task.dag)
     return tasks.find_source_ids(values).union(*pulled_ids)
-
-
-def _list_reviewed_constants(task: Operator) -> list[object]:
-    """Return the arguments that a function returns as its result. Any task may share the others."""
-    function = getattr(task, "python_callable", None)
-    if function is None or isinstance(task, MappedOperator):
-        return []
-    given = dict(zip(inspect.signature(function).parameters, vars(task)["op_args"], strict=False))
-    given |= vars(task)["op_kwargs"]
-    values = [given.get(name) for name in code.find_returned_names(function)]
-    # A template such as "{{ ds }}" identifies the run.
-    return [value for value in values if not isinstance(value, bool | None) and not is_template(value)]
-
-
-def _takes_any(task: Operator, constants: list[object]) -> bool:
-    args, kwargs = (vars(task).get(name) for name in _FUNCTION_ARGUMENTS)
-    given = [
-        *(args if isinstance(args, list | tuple) else ()),
-        *(kwargs.values() if isinstance(kwargs, dict) else ()),
-    ]
-    return any(value is constant for value in given for constant in constants)
 
 
 def find_ignored_answers(request: RequestTask) -> Problems:

@@ -60,6 +60,9 @@ class Question:
     before: Any = UNSET
     attachments: types.Attachments | None = UNSET
 
+    def __post_init__(self) -> None:
+        arguments.check_texts(self.subject, self.body)
+
     def get_given_fields(self) -> dict[str, Any]:
         """Return the fields that are set, by name."""
         values = {field.name: getattr(self, field.name) for field in fields(self)}

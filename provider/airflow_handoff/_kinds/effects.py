@@ -41,6 +41,7 @@ class RoutingEffect(Effect, ABC):
 
     def apply(self, state: RequestState, answer: Answer, value: Any) -> None:
         """Skip the tasks that the answer excludes, or fail."""
+        outputs.push_keys_that_airflow_refuses(self.task, self.context, value)
         try:
             self._route_downstream(state, answer, value)
         except (DownstreamTasksSkipped, HumanRejected):

@@ -25,10 +25,14 @@ if TYPE_CHECKING:
 
 
 class UnstoppedWork(NamedTuple):
-    """The tasks that would run after a rejection, and the routing of the failure that stops them."""
+    """The tasks that would run after a rejection, and the routing of the failure that stops them.
+
+    :param exemption: The call that lets the first of them run.
+    """
 
     task_ids: Sequence[str]
     routing: Routing
+    exemption: str
 
 
 @dataclass
@@ -83,11 +87,11 @@ class Rejection:
         if comms.is_task_running(self.context):
             comms.push_result(self.context["ti"], value, self.task.log)
             if work and work.routing.skipped:
-                skipping.record_routing(self.context, work.routing)
+                skipping.skip_before_failing(self.task, self.context, work.routing)
         if work is None:
             raise HumanRejected(approval_key, respondent)
         setting = "fail_on_reject=True" if hasattr(self.task, "fail_on_reject") else 'on_reject="fail"'
-        raise WorkAfterRejection(approval_key, respondent, work.task_ids, setting)
+        raise WorkAfterRejection(approval_key, respondent, work.task_ids, work.exemption, setting)
 
 
 def _find_unstopped_work(task: BaseOperator, routing: Routing) -> UnstoppedWork | None:
@@ -103,7 +107,10 @@ def _find_unstopped_work(task: BaseOperator, routing: Routing) -> UnstoppedWork 
     node = graph.nodes[task.task_id]
     if not (task_ids := rejections.find_unstopped_tasks(graph, node, routing)):
         return None
-    return UnstoppedWork(task_ids, rejections.route_failure(graph, node, routing, task_ids))
+    exemption = f'ignore_findings({task_ids[0]}, "runs-after-rejection")'
+    if task_ids[0] in node.rules.unprotected_tasks:
+        exemption = f'ignore_findings({task.task_id}, "runs-for-rejected-items")'
+    return UnstoppedWork(task_ids, rejections.route_failure(graph, node, routing, task_ids), exemption)
 
 
 def _build_graph(running_task: BaseOperator) -> Graph:

@@ -58,6 +58,10 @@ class NotAsking(HandoffError, RuntimeError):
     """Raised when ``ask`` is called in a place where it cannot suspend the task."""
 
 
+class AskingMistake(HandoffError, RuntimeError):
+    """Raised when a function misuses ``ask``, its answer or ``once``. Task retries apply."""
+
+
 class QuestionsChanged(HandoffError, AirflowFailException):
     """Raised when a replayed function asks different questions. The task is not retried.
 
@@ -116,7 +120,7 @@ class Conversation:
         try:
             return call_decorated_function(self.session.task, self.session.context)
         except BaseException as error:
-            member = self.turns.unwrap_group(error)
+            member = self.failure or self.turns.unwrap_group(error)
             self._save_progress()
             if member is error:
                 raise
@@ -257,13 +261,15 @@ class Conversation:
     def call_once(self, name: str, function: Callable[[], Any]) -> Any:
         """Return a copy of the recorded result, after calling *function* if there is none."""
         with self.turns.lock_name(name), self.turns.take_turn():
+            if self.failure is not None:
+                raise self.failure
             if name in self.used_once_names:
                 message = (
                     f"The name {name!r} was used again, but once() calls only the first function with a "
                     'name. In a loop, give each item its own name, as in once(f"pay {invoice_id}", ...). To '
                     "use a result twice, keep it in a variable."
                 )
-                self.fail(AirflowFailException(message))
+                self.fail(AskingMistake(message))
             if name not in self.once_results:
                 self.once_results[name] = self._compute_or_recover_result(name, function)
             self.used_once_names.add(name)

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from contextlib import nullcontext, suppress
 from typing import TYPE_CHECKING, Any
 
-from airflow_handoff._schema.keys import XCom
+from airflow.sdk.exceptions import AirflowRuntimeError
+
+from airflow_handoff._schema.keys import DECISION_KEYS, XCom
 from airflow_handoff.compat import comms
 
 if TYPE_CHECKING:
@@ -51,17 +54,40 @@ def push_keys(task: Any, context: Context, result: Any, records: Mapping[str, An
 
     :param records: The values for keys that the result lacks, such as ``votes``.
     """
-    if not (task.downstream_task_ids and task.do_xcom_push and comms.is_task_running(context)):
+    if not (task.do_xcom_push and comms.is_task_running(context)):
+        return
+    push_keys_that_airflow_refuses(task, context, result)
+    if not task.downstream_task_ids:
         return
     fields = read_fields(result)
-    values = {name: value for name, value in records.items() if name not in fields}
-    is_pushed_by_airflow = task.multiple_outputs and isinstance(result, Mapping)
-    if not (is_pushed_by_airflow or task._withholds_keys or len(fields) > _MAX_KEYS):
+    values = {name: value for name, value in records.items() if name not in fields and value is not None}
+    if hasattr(task, "python_callable"):  # The function may have pushed an XCom of that name.
+        for name in values.keys() & DECISION_KEYS:
+            if comms.pull_from_database(context["ti"], name) is not None:
+                del values[name]
+    if not (task.multiple_outputs or task._withholds_keys or len(fields) > _MAX_KEYS):
         values |= _select_values(result, fields)
     if values:
         from airflow_handoff._airflow import plugin_calls  # Not needed for Dag parsing.
 
         plugin_calls.push_xcoms(context["ti"], values)
+
+
+def push_keys_that_airflow_refuses(task: Any, context: Context, result: Any) -> None:
+    """Take over ``multiple_outputs`` for a result on which it would fail after the answer."""
+    if not (task.multiple_outputs and task.do_xcom_push and comms.is_task_running(context)):
+        return
+    is_mapping = isinstance(result, Mapping)
+    if is_mapping and all(isinstance(name, str) and is_safe_in_url(name) for name in result):
+        return
+    task.multiple_outputs = False
+    if not is_mapping:
+        return
+    task._withholds_keys = True
+    # Some unsafe names work, such as "N/A". They go first, because "a#b" would replace "a".
+    for name in sorted((name for name in result if isinstance(name, str) and name), key=is_safe_in_url):
+        with nullcontext() if is_safe_in_url(name) else suppress(AirflowRuntimeError):
+            context["ti"].xcom_push(key=name, value=result[name])
 
 
 def _select_values(result: Any, fields: Mapping[Any, Any]) -> dict[str, Any]:

@@ -3,25 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._arguments.effective import get_argument
 from airflow_handoff._outputs import outputs
 from airflow_handoff._request.errors import WiringError
 from airflow_handoff._request.parsing.dagchecks import runs_beside
-from airflow_handoff._schema.keys import XCom
+from airflow_handoff._schema.keys import DECISION_KEYS, XCom
 from airflow_handoff._utils.suggestions import format_suggestion
 from airflow_handoff.compat import references
 from airflow_handoff.findings import is_finding_ignored
 from airflow_handoff.hitl.policy_fields import CONTINUE
-from airflow_handoff.hitl.question_parts import COMMENT
 
 if TYPE_CHECKING:
     from airflow_handoff.compat.structure import Operator
 
 _ENDED_STATES = ("success", "failed", "skipped", "up_for_retry")
-#: By these, a result is recognized as an answer, which has a comment only if one was entered.
-_ANSWER_KEYS = frozenset({"chosen_options", "params_input", "responded_by_user"})
 
 
 class ResultReader:
@@ -51,7 +49,7 @@ class ResultReader:
         if value is None and self._joins_after_rejection():
             raise WiringError(
                 f"{reader_id} would format None as {self._describe()}, because {source_id} was rejected. "
-                "If it should run after a rejection, give it the trigger rule none_failed."
+                f'If it should still run, call ignore_findings({reader_id}, "runs-after-rejection").'
             )
         return value
 
@@ -86,10 +84,25 @@ class ResultReader:
     def _read_values(self) -> list[Any]:
         results = self._pull("return_value")
         is_in_result = not self._path or any(self._path[0] in outputs.read_fields(one) for one in results)
+        if not is_in_result and self._path[0] in DECISION_KEYS and (values := self._read_decisions()):
+            return values
         # Another XCom can have that name, such as votes or one that the function has pushed.
         if not is_in_result and (xcoms := self._pull(self._path[0])):
             return [self._follow_keys(xcom, self._path[1:]) for xcom in xcoms]
         return [self._follow_keys(result, self._path) for result in results]
+
+    def _read_decisions(self) -> list[Any]:
+        """Return the outcome or the comment of each instance, also if the comment is missing."""
+        key, *rest = self._path
+        records = self._pull(XCom.OUTCOME) if self._source.do_xcom_push else []
+        xcoms = self._pull(key)
+        if len(xcoms) >= len(records):  # A function may have pushed its own, or have asked nothing.
+            values = xcoms or [None] * len(self._pull("return_value"))
+        else:
+            values = [
+                record[key] if key == "outcome" else (record["answer"] or {}).get(key) for record in records
+            ]
+        return [self._follow_keys(value, rest) for value in values]
 
     def _pull(self, key: str) -> list[Any]:
         if key != "return_value" and not outputs.is_safe_in_url(key):
@@ -98,10 +111,11 @@ class ResultReader:
 
     def _follow_keys(self, value: Any, path: Sequence[str]) -> Any:
         is_in_model = False
-        for key in path:
+        for parent_key, key in pairwise(("", *path)):
             fields = outputs.read_fields(value)
             if key not in fields:
-                if key == COMMENT and fields.keys() >= _ANSWER_KEYS:
+                is_respondent_missing = value is None and parent_key == "responded_by_user"
+                if is_respondent_missing and key in ("id", "name"):
                     return None
                 suggestion = format_suggestion(key, fields) or "."
                 raise WiringError(

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Literal
 
 from airflow_handoff._request.functions import await_result, can_bind
+from airflow_handoff.compat.python import get_signature
 from airflow_handoff.exceptions import InvalidQuestion
 
 if TYPE_CHECKING:
@@ -74,8 +75,8 @@ def choose_call(
 def _find_first_parameter(function: Callable[..., object]) -> str | None:
     """Return its name. For a decorator with ``*args``, that is the wrapped function's sole parameter."""
     try:
-        own_parameters = list(inspect.signature(function, follow_wrapped=False).parameters.values())
-        wrapped_parameters = list(inspect.signature(function).parameters.values())
+        own_parameters = list(get_signature(function, follow_wrapped=False).parameters.values())
+        wrapped_parameters = list(get_signature(function).parameters.values())
     except ValueError:  # Some built-in functions have no signature.
         return ""
     if own_parameters and own_parameters[0].kind is not inspect.Parameter.VAR_POSITIONAL:
@@ -92,7 +93,7 @@ def _find_first_parameter(function: Callable[..., object]) -> str | None:
 def describe_parameters(function: Callable[..., object]) -> str:
     """Return the parameters of a function for an error message."""
     try:
-        return str(inspect.signature(function))
+        return str(get_signature(function))
     except ValueError:
         return "unknown parameters"
 

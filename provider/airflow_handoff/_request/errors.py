@@ -33,18 +33,23 @@ class WorkAfterRejection(HumanRejected):
     """Raised on rejection if skipping the downstream tasks would not stop the work.
 
     :param task_ids: The tasks that would still run.
+    :param exemption: The call that lets them run.
     :param setting: The argument that asks for this failure.
     """
 
     def __init__(
-        self, approval_key: str, respondent: str | None, task_ids: Sequence[str] = (), setting: str = ""
+        self,
+        approval_key: str,
+        respondent: str | None,
+        task_ids: Sequence[str] = (),
+        exemption: str = "",
+        setting: str = "",
     ) -> None:
         super().__init__(approval_key, respondent)
         self.task_ids = tuple(task_ids)
         self.args = (
             f"{self} This task fails, because {abbreviate_names(task_ids, 5)} would otherwise still run. If "
-            "it should run after a rejection, give it the trigger rule none_failed. Otherwise set "
-            f"{setting}.",
+            f"it should run after a rejection, call {exemption}. Otherwise set {setting}.",
         )
 
 

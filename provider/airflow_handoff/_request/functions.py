@@ -11,10 +11,13 @@ from collections.abc import Callable, Coroutine
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Any
 
+from airflow_handoff.compat.python import get_signature
+
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
     from airflow_handoff.hitl.rounds import Review
+
 #: The event loops that are not running, by process ID, because a forked child must not use its parent's.
 _IDLE_LOOPS: dict[int, list[asyncio.AbstractEventLoop]] = {}
 
@@ -76,7 +79,7 @@ def is_event_loop_running() -> bool:
 
 def select_context_values(operator: Any, context: Context) -> dict[str, Any]:
     """Return the context values that the function takes by name or through ``**kwargs``."""
-    parameters = inspect.signature(operator.python_callable).parameters
+    parameters = get_signature(operator.python_callable).parameters
     takes_all = any(parameter.kind is parameter.VAR_KEYWORD for parameter in parameters.values())
     bound_names = {*list(parameters)[: len(operator.op_args)], *operator.op_kwargs}
     context_keys = [
@@ -87,7 +90,7 @@ def select_context_values(operator: Any, context: Context) -> dict[str, Any]:
 
 def bind_arguments(operator: Any, context: Context) -> dict[str, Any]:
     """Return the function's arguments by name, with its defaults and the context values that it names."""
-    signature = inspect.signature(operator.python_callable)
+    signature = get_signature(operator.python_callable)
     bound = signature.bind_partial(*operator.op_args)
     bound.apply_defaults()
     values = bound.arguments | select_context_values(operator, context)
@@ -103,7 +106,7 @@ def can_bind(function: Callable[..., object], *args: object, **kwargs: object) -
     """Return whether *function* can be called with these arguments."""
     try:
         # A decorator may supply some of the arguments of the function that it wraps.
-        inspect.signature(function, follow_wrapped=False).bind(*args, **kwargs)
+        get_signature(function, follow_wrapped=False).bind(*args, **kwargs)
     except TypeError:
         return False
     except ValueError:  # Some built-in functions have no signature.

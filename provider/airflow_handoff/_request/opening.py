@@ -225,6 +225,7 @@ def build_question(
 
     :raises InvalidQuestion: If the arguments are invalid.
     """
+    arguments.check_texts(subject, body)
     if isinstance(options, (str, Mapping)) or not isinstance(options, Iterable):
         raise InvalidQuestion(describe_list_error("options", options))
     option_names = deduplicate_options(flatten_list(options))

@@ -15,8 +15,8 @@ if TYPE_CHECKING:
     from airflow_handoff.hitl.state import RequestState
 
 
-def build_result(answer: Answer, *, timedout: bool) -> dict[str, Any]:
-    """Build the return value: the standard operators' keys, ``timedout``, and the comment if any."""
+def build_result(answer: Answer, outcome: str, *, timedout: bool) -> dict[str, Any]:
+    """Build the return value: the standard operators' keys, ``timedout``, ``outcome`` and any comment."""
     respondent = answer.respondent
     return_value: dict[str, Any] = {
         "chosen_options": list(answer.chosen_options),
@@ -24,20 +24,16 @@ def build_result(answer: Answer, *, timedout: bool) -> dict[str, Any]:
         "responded_at": answer.responded_at,
         "responded_by_user": respondent.model_dump() if respondent else None,
         "timedout": timedout,
+        "outcome": outcome,
     }
     if answer.comment:
         return_value["comment"] = answer.comment
     return return_value
 
 
-def build_policy_result(state: RequestState, outcome: str, code: str | None) -> dict[str, Any]:
-    """Return the keys that a policy adds to the result: votes, outcome, error code and digest."""
-    return {
-        "votes": serialize_votes(state.votes),
-        "outcome": outcome,
-        "code": code,
-        "digest": state.digest,
-    }
+def build_policy_result(state: RequestState, code: str | None) -> dict[str, Any]:
+    """Return the keys that a policy adds to the result: votes, error code and digest."""
+    return {"votes": serialize_votes(state.votes), "code": code, "digest": state.digest}
 
 
 def describe_outcome(state: RequestState, outcome: str, answer: Answer | None, *, timedout: bool) -> str:

@@ -54,6 +54,7 @@ def report_decision(
     report_outcome(session, decided.state, outcome, code, answer, timedout=decided.timedout)
     votes = outcomes.list_final_votes(decided.state, answer)
     session.records[keys.XCom.VOTES] = outcomes.serialize_votes(votes)
+    session.records.update(outcome=outcome, comment=answer.comment)
 
 
 def end_by_timeout(

@@ -8,6 +8,7 @@ from typing import Any
 from airflow_handoff.compat import secrets
 from airflow_handoff.compat.masking import CHANGED_SUFFIX, MASK
 from airflow_handoff.hitl.fields.base import to_text
+from airflow_handoff.hitl.masking import has_password_format, mask_passwords
 from airflow_handoff.hitl.tables.review import Row
 
 
@@ -58,6 +59,7 @@ def mask_rows(rows: Sequence[Row], columns: Mapping[str, Any], not_secret: Colle
     """Mask a table, and put its cells in the order of *columns*. Rows that need neither are not copied."""
     order = list(columns)
     suspect_columns = [name for name in order if _may_have_secrets(name, rows, not_secret)]
+    password_columns = {name: schema for name, schema in columns.items() if has_password_format(schema)}
     masker = secrets.build_task_masker(not_secret)
     shown_rows: list[Row] = []
     for row in rows:
@@ -65,8 +67,13 @@ def mask_rows(rows: Sequence[Row], columns: Mapping[str, Any], not_secret: Colle
             row = {name: row[name] for name in order if name in row}
         if suspect_columns:
             row = {**row, **masker.mask_value({name: row[name] for name in suspect_columns if name in row})}
-        shown_rows.append(row)
+        shown_rows.append(mask_password_cells(row, password_columns) if password_columns else row)
     return shown_rows
+
+
+def mask_password_cells(cells: Row, columns: Mapping[str, Any]) -> Row:
+    """Mask the cells whose column has the format ``password``."""
+    return {name: mask_passwords(cell, columns.get(name, {})) for name, cell in cells.items()}
 
 
 def _may_have_secrets(name: str, rows: Sequence[Row], not_secret: Collection[str]) -> bool:

@@ -8,7 +8,7 @@ from typing import Any
 
 from airflow_handoff._results import corrections, display, transport
 from airflow_handoff._results.forms import validated
-from airflow_handoff._results.forms.modelform import to_form_value
+from airflow_handoff._results.forms.modelform import describe_exception, to_form_value
 from airflow_handoff._results.tables.table import ResultTable
 from airflow_handoff._results.tables.table_release import PatchedTable
 from airflow_handoff._results.values import build_diff, is_frame
@@ -119,9 +119,7 @@ class PendingResult:
         except ValueError:
             raise
         except Exception as error:  # Pydantic does not convert other exceptions of a validator.
-            raise ValueError(
-                f"the corrections cannot be applied: {type(error).__name__}: {error}."
-            ) from error
+            raise ValueError(f"the corrections cannot be applied: {describe_exception(error)}.") from error
 
     def _serialize_fields(self, result: Any) -> dict[str, Any]:
         """Return the JSON value of each field, apart from the table."""

@@ -24,7 +24,7 @@ from typing_extensions import is_typeddict
 from airflow_handoff._results import display, keys, models
 from airflow_handoff._results.forms import modelform
 from airflow_handoff._results.forms.modelform import to_form_value
-from airflow_handoff._results.hints import is_model, list_members
+from airflow_handoff._results.hints import is_model, list_members, unwrap_alias
 from airflow_handoff._results.options import ResultOptions, list_names
 from airflow_handoff._results.values import is_frame, is_numpy_scalar, to_builtin_class
 from airflow_handoff.hitl.fields.alignment import align_items
@@ -47,6 +47,9 @@ class Shape:
     values: Sequence[Any]
     hint: Any = None
 
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "hint", unwrap_alias(self.hint))
+
     @functools.cached_property
     def non_null_values(self) -> list[Any]:
         return [value for value in self.values if value is not None]
@@ -59,7 +62,7 @@ class Shape:
             inner = [arg for arg in get_args(hint) if arg is not type(None)]
             if len(inner) != 1 and get_origin(hint) is not Annotated:
                 return None
-            hint = inner[0]
+            hint = unwrap_alias(inner[0])
         return hint
 
     @functools.cached_property

@@ -174,6 +174,7 @@ class Recovery(_Model):
     is_repeated: bool = False
     is_correction: bool = False
     rejects: bool = False
+    result_digest: str | None = None
 
 
 # -- Entries

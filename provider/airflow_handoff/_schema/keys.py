@@ -136,6 +136,8 @@ class Call:
 
 
 CALLS = tuple(key for name, key in vars(Call).items() if name.isupper())
+#: Every request offers these keys, unless its result has its own.
+DECISION_KEYS = ("outcome", "comment")
 #: With this header, the reply that starts a task has the value of ``Call.TASK_DETAILS`` as a variable.
 OPTIONS_HEADER = "handoff-task-details"
 #: The XComs that tasks push in the ordinary way. The others are read from the database.

@@ -164,6 +164,13 @@ def push_result(ti: RuntimeTaskInstanceProtocol, result: object, log: Any) -> No
         task_runner._push_xcom_if_needed(result, ti, log)  # type: ignore[arg-type]
 
 
+def skip_task_instances(instances: Any) -> None:
+    """Skip other tasks of the run, by ID and map index, without finishing this one."""
+    from airflow.sdk.execution_time.comms import SkipDownstreamTasks
+
+    send_to_supervisor(SkipDownstreamTasks(tasks=instances))
+
+
 def has_custom_xcom_backend() -> bool:
     """Return whether an XCom backend might store values that the API server cannot read."""
     from airflow.sdk.bases.xcom import BaseXCom

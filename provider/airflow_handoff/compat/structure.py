@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from airflow.sdk.definitions._internal.abstractoperator import DEFAULT_TASK_EXECUTION_TIMEOUT
 from airflow.sdk.definitions._internal.mixins import ResolveMixin
+from airflow.sdk.definitions.decorators.condition import skip_if
 from airflow.sdk.definitions.mappedoperator import MappedOperator, OperatorPartial
 from airflow.sdk.definitions.param import ParamsDict
 from airflow.sdk.definitions.taskgroup import MappedTaskGroup
@@ -30,11 +31,13 @@ __all__ = [
     "add_mapped_task_check",
     "add_partial_validation",
     "can_override_partial",
+    "inherits_trigger_rule",
     "is_being_configured",
     "is_default_execution_timeout",
     "is_loop",
     "is_mapped_group",
     "list_expand_inputs",
+    "may_skip_one_path",
     "refuse_iteration",
     "wrap_expansion",
 ]
@@ -123,6 +126,22 @@ def is_mapped_group(group: object) -> bool:
 def is_loop(group: object) -> bool:
     """Return whether a task group is a loop, which Airflow has since 3.4."""
     return type(group).__name__ == "LoopTaskGroup"
+
+
+def inherits_trigger_rule(task: Any) -> bool:
+    """Return whether the trigger rule of a task is that in the ``default_args`` of its group or its Dag."""
+    defaults = {**task.dag.default_args, **(getattr(task.task_group, "default_args", None) or {})}
+    return bool(defaults.get("trigger_rule") == task.trigger_rule)
+
+
+def may_skip_one_path(task: Any) -> bool:
+    """Return whether a task has ``skip_if`` or ``run_if``, or is a short circuit that heeds trigger rules."""
+    given = {**vars(task), **getattr(task, "partial_kwargs", {})}
+    hook = given.get("_pre_execute_hook") or given.get("pre_execute")
+    if getattr(hook, "__module__", None) == skip_if.__module__:
+        return True
+    # An approval has this argument too.
+    return given.get("ignore_downstream_trigger_rules") is False and "subject" not in task.template_fields
 
 
 def list_expand_inputs(node: Any) -> list[Any]:

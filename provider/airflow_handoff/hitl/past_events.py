@@ -39,6 +39,7 @@ _OPTIONAL_FIELDS = (
     "is_repeated",
     "is_correction",
     "rejects",
+    "result_digest",
     "lacks_values",
     "timeout_outcome",
     "error_name",
@@ -62,6 +63,7 @@ class PastEvent:
     :param is_repeated: Whether an earlier call showed the same question at the time.
     :param is_correction: Whether the answer has changed a form value.
     :param rejects: Whether the answer has rejected the request or its round, by the rules at the time.
+    :param result_digest: The digest of the result that it was about, if there was one.
     :param lacks_values: Whether its form values are unknown, so that only a rejection can count.
     :param timeout_outcome: How a timeout has ended the request, and *error_name* how it failed the task.
     """
@@ -80,6 +82,7 @@ class PastEvent:
     is_repeated: bool = False
     is_correction: bool = False
     rejects: bool = False
+    result_digest: str | None = None
     lacks_values: bool = False
     timeout_outcome: str | None = None
     error_name: str | None = None

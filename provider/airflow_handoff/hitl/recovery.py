@@ -227,11 +227,9 @@ def _is_overtaken(
         return True
     later_events = events[events.index(answer) + 1 :]
     if call is not None:  # Calls with one name are told apart by their position.
-        return any(
-            event in objections and event.question_number == answer.question_number is not None
-            for event in later_events
-            if event.try_number > answer.try_number
-        )
+        later_events = [
+            event for event in later_events if event.question_number == answer.question_number is not None
+        ]
     return any(
         (event.kind == "timeout" or event in objections) and not _arrived_before(event, answer)
         for event in later_events
@@ -257,9 +255,10 @@ def _find_final_timeout(events: Sequence[PastEvent]) -> PastEvent | None:
 
 
 def _stops_rule(event: PastEvent, state: RequestState) -> bool:
-    """After a clear, a rule applies unless a user has objected to the same question."""
+    """After a clear, a rule applies unless a user has objected to the same question or result."""
     if event.is_cleared:
-        return _is_objection(event, state) and event.matches_question(state)
+        is_same_result = state.held is not None and event.result_digest == state.held
+        return _is_objection(event, state) and (is_same_result or event.matches_question(state))
     return event.kind != "timeout" or event.matches_question(state)
 
 

@@ -20,6 +20,8 @@ ROUTING_ARGUMENTS = (
     "options_mapping",
     "reject_policy",
 )
+#: With these trigger rules, a task can run although the path through an approval was skipped.
+JOIN_RULES = ("none_failed", "none_failed_min_one_success", "one_success")
 _QUORUM_ARGUMENTS = ("required_approvals", "required_rejections", "groups")
 #: The arguments from which :func:`build_task_rules` builds a record.
 RECORDED_ARGUMENTS = (
@@ -69,6 +71,8 @@ class TaskRules(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     :param expanded_keys: The dictionaries of the same tasks. 0.8.0 and earlier did not record them.
     :param unprotected_tasks: The tasks that would run for a rejected item, so that a rejection fails.
     :param intended_joins: The downstream tasks that silence the finding ``runs-after-rejection``.
+    :param explained_joins: The downstream tasks whose trigger rule may be there for a reason that the
+        serialized Dag does not show: ``default_args``, ``skip_if`` or a short circuit.
     :param may_have_quorum: Whether one vote may not be enough.
     :param has_choice: Whether there are known to be several options.
     :param payload_schema: The literal schema of a callback, as JSON.
@@ -83,6 +87,7 @@ class TaskRules(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     expanded_keys: ExpandedKeys | None = None
     unprotected_tasks: tuple[str, ...] = ()
     intended_joins: tuple[str, ...] = ()
+    explained_joins: tuple[str, ...] = ()
     approval_key: str | None = None
     fail_on_reject: bool = False
     ignore_downstream_trigger_rules: bool = False

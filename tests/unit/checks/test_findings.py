@@ -8,7 +8,7 @@ import pytest
 from airflow.providers.standard.operators import hitl as standard
 from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import DAG, Asset, BaseOperator, Param, TaskGroup, get_current_context, task
-from tests.unit.guards.dags import ONE, ask, ask_each, each, parsed, step
+from tests.unit.guards.dags import ONE, ask, ask_each, each, parsed, review_each, step
 
 from airflow_handoff._airflow.dagfiles import record_key_chains
 from airflow_handoff._checks.checks import CHECKS, check_dag
@@ -63,6 +63,21 @@ def add_correction(*, passes_result, is_direct=True, edit=True):
     total = step("total")
     result = build_review(edit=edit)(total)
     (result if is_direct else result >> step("prepare")) >> pay(total, result if passes_result else None)
+
+
+def add_way_around(*, skips_all):
+    is_large = task.short_circuit(task_id="is_large", ignore_downstream_trigger_rules=skips_all)(lambda: True)
+    is_large() >> ask() >> step("prepare") >> step("pay", "none_failed")
+
+
+def add_batch_join(rule):
+    invoices = step("invoices")
+    each("book", x=review_each(invoices)) >> pay.override(trigger_rule=rule)(invoices)
+
+
+def add_unmapped_step(rule):
+    tables = step("tables")
+    each("backup", x=review_each(tables)) >> step("verify", rule) >> each("drop", x=tables)
 
 
 class Deferring(BaseOperator):
@@ -184,6 +199,14 @@ MISTAKES = [
         "uncorrected-input",
         lambda fixed: (result := build_review(edit=True)(420)) >> pay(result if fixed else 420),
     ),
+    ("uncorrected-input", lambda fixed: build_review(edit=not fixed)("{{ ds }}") >> pay("{{ ds }}")),
+    (
+        "invalid-revise",
+        lambda fixed: ask(revise=(lambda context, comment: None) if fixed else lambda comment: None),
+    ),
+    ("runs-after-rejection", lambda fixed: add_way_around(skips_all=fixed)),
+    ("runs-after-rejection", lambda fixed: add_batch_join("all_success" if fixed else ONE)),
+    ("runs-for-rejected-items", lambda fixed: add_unmapped_step("all_done" if fixed else "all_success")),
     ("ignored-answer", lambda fixed: pay(add_question().output) if fixed else add_question() >> pay()),
     ("never-asks", lambda fixed: ask(approve_if=step("risk") if fixed else step("risk") != "high") >> pay()),
     ("misspelled-default", lambda fixed: ask(default_args={"required_approval" + "s" * fixed: 2})),
@@ -361,10 +384,8 @@ HONEST = {
     "computed arguments": lambda: (
         ApprovalOperator.partial(task_id="ask").expand_kwargs(step("items")) >> pay()
     ),
-    "shared template": lambda: build_review(edit=True)("{{ ds }}") >> pay("{{ ds }}"),
-    "shared constant": lambda: (
-        task.approval(task_id="review", edit=True)(lambda year: {"sum": year})(2026) >> pay(2026)
-    ),
+    "input after a reader": lambda: pay(build_review(edit=True)(rows := step("rows"))) >> pay(rows),
+    "correction for the record": lambda: build_review(edit=True)(420) >> step("report", "all_done"),
     "answer in a method": lambda: add_reader(lambda: Answers().read()),
     "answer in an argument": lambda: add_reader(lambda read: read(), read_answer),
     "answer in a later import": lambda: add_reader(pay_after_import),

@@ -7,6 +7,7 @@ from tests.unit.guards.dags import ONE, ask, ask_each, each, group, parsed, revi
 
 from airflow_handoff._request.downstream.expansion import build_index_matcher
 from airflow_handoff._supervisor.serialization import dump_dag
+from airflow_handoff.findings import ignore_findings
 from airflow_handoff.hitl.guards import graph
 from airflow_handoff.hitl.guards.evidence import MARKED, NOT_ASKED, UNRECORDED, Evidence, InstanceDecision
 from airflow_handoff.hitl.guards.routing import ItemMatches, Routing
@@ -201,3 +202,15 @@ def test_nothing_matches_if_a_task_on_the_way_returned_nothing_for_an_item():
 )
 def test_approved_results_run_although_their_indexes_have_moved(rule, decisions, expected):
     assert starts(lambda: each("pay", rule, x=review_each(ABC)), decisions, 2, {"pay": 2}) == expected
+
+
+@pytest.mark.parametrize(("decisions", "expected"), [("nnn", "s"), ("n-n", "s"), ("nyn", "y"), ("yyy", "y")])
+@pytest.mark.parametrize("is_intended", [False, True])
+def test_join_over_the_input_needs_one_approved_item(decisions, expected, is_intended):
+    def build():
+        invoices = step("invoices")
+        join = step("pay", ONE)
+        [each("book", x=review_each(invoices)), invoices] >> join
+        ignore_findings(join, *["runs-after-rejection"] * is_intended)
+
+    assert starts(build, decisions, 1, {}) == ("y" if is_intended else expected)

@@ -9,10 +9,11 @@ import time_machine
 from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import DAG, Asset, TaskGroup, task, task_group
 from dev.harness import SUSPENDED, TIMEOUT, build_event, mock_supervisor
-from tests.unit.guards.dags import ONE, ask, ask_each, each, parsed, step
+from tests.unit.guards.dags import ONE, ask, ask_each, each, parsed, review_each, step
 
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.findings import ignore_findings
+from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.operators.callback import ExternalCallbackOperator
 from airflow_handoff.operators.hitl import (
     ApprovalOperator,
@@ -68,6 +69,21 @@ def add_item_chain(rule):
     ask_each(["A", "B"]) >> each("load", x=["A", "B"]) >> each("pay", rule, x=["x", "y", "z"])
 
 
+def add_side_join(prepare):
+    [ask() >> prepare, step("total")] >> step("pay", ONE)
+
+
+def add_inherited_join():
+    with TaskGroup("group", default_args={"trigger_rule": ONE}, prefix_group_id=False):
+        ask() >> step("prepare") >> pay(step("total"))
+
+
+def add_unmapped_steps(rule):
+    tables = ["A", "B"]
+    backups = each("backup", x=review_each(tables))
+    backups >> step("verify", rule) >> step("log") >> each("pay", x=tables)
+
+
 STOPPED = {
     "standard arguments": add_join,
     "subclass": lambda: add_join(lambda: Logging(task_id="ask", subject="Pay?")),
@@ -76,6 +92,15 @@ STOPPED = {
     "end that emits an asset": lambda: add_join(add_end=add_end_with(outlets=[Asset("paid")])),
     "beside a request that may fail": lambda: ask("cfo", response_timeout=HOUR) >> add_join(),
     "other items": lambda: add_item_chain(ONE),
+    "rule from default_args": add_inherited_join,
+    "skip_if": lambda: add_side_join(
+        task.skip_if(lambda context: False)(task(task_id="prepare")(lambda: 1))()
+    ),
+    "run_if": lambda: add_side_join(task.run_if(lambda context: True)(task(task_id="prepare")(lambda: 1))()),
+    "short circuit": lambda: add_side_join(
+        task.short_circuit(task_id="prepare", ignore_downstream_trigger_rules=False)(lambda: True)()
+    ),
+    "unmapped steps": lambda: add_unmapped_steps("all_success"),
 }
 HONEST = {
     **{
@@ -87,6 +112,10 @@ HONEST = {
         (add_item_chain(ONE), step("other"))[1].operator.dag.get_task("ask"), "runs-for-rejected-items"
     ),
     "teardown": add_teardown,
+    "unmapped step that runs anyway": lambda: add_unmapped_steps("all_done"),
+    "short circuit that skips everything": lambda: add_side_join(
+        task.short_circuit(task_id="prepare")(lambda: True)()
+    ),
     "end marker": lambda: add_join(add_end=add_end_with()),
     "all levels": lambda: add_join(ignore_downstream_trigger_rules=True),
     "continues": lambda: add_join(on_reject="continue"),
@@ -104,7 +133,18 @@ def test_rejection_fails_if_work_would_still_run(driver, name):
     outcome = reject(driver, STOPPED[name])
     assert outcome.state == "failed"
     assert "because pay would otherwise still run" in str(outcome.error)
-    assert not driver.supervisor.list_messages("SkipDownstreamTasks")
+    assert "call ignore_findings(" in str(outcome.error)
+
+
+def test_failure_skips_what_the_rejection_would_have_skipped(driver):
+    def build():
+        join = add_join().operator
+        [join.dag.get_task("ask"), join.dag.get_task("prepare")] >> step("publish", "all_done")
+        join.dag.get_task("ask") >> step("alert", "one_failed")
+
+    assert reject(driver, build).state == "failed"
+    (message,) = driver.supervisor.list_messages("SkipDownstreamTasks")
+    assert {name for name, _ in message.tasks} == {"publish"}
 
 
 @pytest.mark.parametrize("name", HONEST)
@@ -145,35 +185,51 @@ def test_summary_that_rejects_emits_no_asset_event(driver):
 # -- Corrections
 
 
+def add_review(*inputs, **arguments):
+    return task.approval(task_id="ask", **({"edit": True} | arguments))(lambda *inputs: 420)(*inputs)
+
+
 def add_correction(add_more=lambda result: None, **arguments):
-    amount = 420
-    result = task.approval(task_id="ask", edit=True, **arguments)(lambda amount: amount)(amount)
-    payment = result >> pay(amount)
+    result = add_review(**arguments)
+    payment = result >> pay()
     add_more(result)
     return payment
 
 
-def test_lost_correction_fails_before_it_is_released(driver):
-    outcome = driver.answer(get_task(lambda: add_correction(retries=1)), "Approve", value=399)
-    assert (outcome.state, driver.supervisor.xcom("ask")) == ("failed", None)
-    assert "pay takes the input of ask" in str(outcome.error)
-    assert "Pass the approval's result" in str(outcome.error)
+def add_input_beside_a_reader(**arguments):
+    amount = step("total")
+    result = add_review(amount, **arguments)
+    result >> pay(amount)
+    pay.override(task_id="book")(result)
 
 
-def test_lost_correction_of_a_mapped_item_fails(driver):
-    def build():
-        task.approval(task_id="ask", edit=True)(lambda x: x).expand(x=[420]) >> pay.expand(value=[420])
+LOST = {
+    "nothing reads it": add_correction,
+    "only the comment is read": lambda: pay(add_review()["comment"]),
+    "a task beside it pulls it": lambda: add_correction(
+        lambda result: task(task_id="beside")(lambda ti: ti.xcom_pull("ask"))()
+    ),
+    "input beside a reader": add_input_beside_a_reader,
+    "input beside outlets": lambda: add_input_beside_a_reader(outlets=[Asset("labels")]),
+    "mapped": lambda: task.approval(task_id="ask", edit=True)(lambda x: x).expand(x=[420]) >> pay(),
+    "exclusion": lambda: add_review(edit=False, row_key="id", allow_exclude=True) >> pay(),
+}
 
-    assert driver.answer(get_task(build), "Approve", map_index=0, value=399).state == "failed"
+
+@pytest.mark.parametrize("name", LOST)
+def test_nobody_is_asked_for_a_correction_that_would_be_lost(driver, name):
+    outcome = start(driver, LOST[name])
+    assert (outcome.state, driver.supervisor.list_messages("CreateHITLDetailPayload")) == ("failed", [])
+    assert all(
+        remedy in str(outcome.error) for remedy in ("Pass the approval's", "`form`", "ignore_findings")
+    )
 
 
-def test_lost_exclusion_fails(driver):
-    def build():
-        rows = [{"id": "A"}, {"id": "B"}]
-        task.approval(task_id="ask", row_key="id", allow_exclude=True)(lambda rows: rows)(rows) >> pay(rows)
-
-    outcome = driver.answer(get_task(build), "Approve", excluded_rows={"B": "Paid"})
-    assert "pay takes the input of ask" in str(outcome.error)
+@pytest.mark.parametrize(("value", "state"), [(399, "failed"), (420, "success")])
+def test_pending_request_fails_only_if_a_correction_is_lost(driver, value, state):
+    pending = start(driver, lambda: ignore_findings(add_correction(), "uncorrected-input"))
+    outcome = driver.resume(get_task(add_correction), pending, build_event("Approve", value=value))
+    assert (outcome.state, driver.supervisor.xcom("ask")) == (state, None if value == 399 else 420)
 
 
 @pytest.mark.parametrize(
@@ -183,8 +239,21 @@ def test_lost_exclusion_fails(driver):
         lambda: add_correction(pay.override(task_id="book")),
         lambda: add_correction(lambda result: result >> pay.override(task_id="book")(f"{result}")),
         lambda: ignore_findings(add_correction(), "uncorrected-input"),
+        lambda: ignore_findings(add_review(), "uncorrected-input") >> pay(),
+        lambda: add_correction(post_execute=lambda context, result: None),
+        lambda: pay(add_review(rows := step("rows"))) >> pay.override(task_id="archive")(rows),
+        add_review,
     ],
-    ids=["asset", "argument", "f-string", "silenced"],
+    ids=[
+        "asset",
+        "argument",
+        "f-string",
+        "silenced",
+        "on the approval",
+        "hook",
+        "after a reader",
+        "last task",
+    ],
 )
 def test_correction_that_can_be_read_is_released(driver, build):
     assert driver.answer(get_task(build), "Approve", value=399).state == "success"
@@ -284,6 +353,9 @@ ERRORS = {
         task_id="ask", default_args={"required_approval": 2}
     ).expand(subject=["A"]),
     "comparison": lambda: ask(approve_if=step("risk") != "high") >> pay(),
+    "notifier class": lambda: ask(notifiers=RequestMail, response_timeout=HOUR, on_timeout="auto_approve"),
+    "own notifier class": lambda: ask(notifiers=type("Mail", (), {"__call__": lambda self, context: None})),
+    "parameters of revise": lambda: ask(revise=lambda comment: None),
 }
 
 
@@ -316,6 +388,12 @@ def test_ignored_restriction_fails_before_asking(driver, name):
 )
 def test_request_that_loses_no_restriction_asks(driver, build):
     assert start(driver, build).state == SUSPENDED
+
+
+def test_constant_rule_gets_its_own_remedy(driver):
+    outcome = start(driver, lambda: [ask(approve_if=True), pay()])
+    assert 'approve_if=lambda _: ENV != "prod"' in str(outcome.error)
+    assert start(driver, lambda: [ask(approve_if=lambda _: True), pay()]).state == "success"
 
 
 def test_cluster_policy_can_approve_beside_an_unconnected_task(driver):

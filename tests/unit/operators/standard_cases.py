@@ -74,7 +74,9 @@ def observe(module, case):
             for one in message.tasks
         }
     if isinstance(result, dict):
-        result = {key: value for key, value in result.items() if key not in ("timedout", "comment")}
+        result = {
+            key: value for key, value in result.items() if key not in ("timedout", "outcome", "comment")
+        }
         if "params_input" in result and case.values is None:
             result["params_input"] = {name: result["params_input"][name] for name in fields}
     return {

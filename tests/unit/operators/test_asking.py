@@ -192,9 +192,10 @@ def test_once_warns_about_a_value_that_becomes_text(driver, caplog):
     [
         (lambda: [once("pay", name.lower) for name in "ABC"], "its own name"),
         (lambda: "paid" if ask("Pay?", options=OPTIONS) else "kept", ".choice"),
-        (lambda: [ask("Pay?", options=OPTIONS) == "Reject"], ".choice"),
-        (lambda: [ask("Pay?", options=OPTIONS) != "Reject"], ".choice"),
-        (lambda: [ask("Continue?") == "OK"], ".choice"),
+        (lambda: [ask("Pay?", options=OPTIONS) == "reject"], "not one of"),
+        (lambda: [ask("Pay?", options=OPTIONS) != "No"], "not one of"),
+        (lambda: [ask("Continue?") == ["OK"]], "not one of"),
+        (lambda: "paid" if ask("Pay?", options=["No", "Yes"]) else "kept", ".choice"),
         (lambda: ["Reject" not in ask("Pay?", options=OPTIONS, multiple=True)], ".chosen_options"),
         (lambda: [bool(once("ask", lambda: ask("Pay?", options=OPTIONS)))], ".choice"),
         (lambda: [once("ask", lambda: ask("Pay?", options=OPTIONS)) != "Reject"], ".choice"),
@@ -209,8 +210,69 @@ def test_a_mistake_fails_the_task_even_if_it_is_caught(driver, function, remedy,
     run = AskingRun(driver, ignore_errors, strict=strict)
     if run.is_waiting:
         run.answer(run.supervisor.row.options[-1])
-    assert run.outcome.state == "failed"
+    assert run.outcome.state == "up_for_retry"
     assert remedy in str(run.outcome.error)
+
+
+@pytest.mark.parametrize(
+    ("test", "option", "expected"),
+    [
+        (lambda answer: answer and answer.choice == "Approve", "Approve", True),
+        (lambda answer: answer == "Approve", "Approve", True),
+        (lambda answer: answer == "Approve", "Reject", False),
+        (lambda answer: answer != "Approve", "Reject", True),
+        (lambda answer: answer.outcome, "Reject", "answered"),
+    ],
+)
+def test_an_answer_can_be_tested_naturally(driver, test, option, expected):
+    run = AskingRun(driver, lambda: [test(ask("Pay?", options=OPTIONS))])
+    run.answer(option)
+    assert run.result == [expected]
+
+
+@pytest.mark.parametrize("test", [bool, lambda answer: answer == "Approve"])
+def test_several_chosen_options_cannot_be_tested_as_one(driver, test):
+    run = AskingRun(driver, lambda: test(ask("Pay?", options=OPTIONS, multiple=True)))
+    run.resume({**run.outcome.kwargs, "event": build_event(*OPTIONS)})
+    assert (run.outcome.state, type(run.outcome.error).__name__) == ("up_for_retry", "AskingMistake")
+
+
+def test_nothing_is_paid_after_a_caught_mistake(driver):
+    paid = []
+
+    def settle():
+        answer = ask("Pay?", options=OPTIONS)
+        with contextlib.suppress(Exception):
+            if not answer:
+                return
+        once("pay", lambda: paid.append(420))
+
+    run = AskingRun(driver, settle)
+    run.answer("Reject")
+    assert (run.outcome.state, paid) == ("up_for_retry", [])
+
+
+def test_retry_does_not_revive_an_answer_whose_question_was_then_rejected(driver):
+    amounts = [420]
+    run = AskingRun(driver, lambda: [ask("Pay?", body=f"{amounts[-1]} EUR", options=OPTIONS).choice])
+    amounts.append(421)
+    run.answer("Approve")
+    run.answer("Reject")
+    amounts.append(420)
+    run.retry()
+    assert (run.is_waiting, run.supervisor.row.body) == (True, "420 EUR")
+
+
+@pytest.mark.compat
+def test_a_date_from_once_is_an_initial_value(driver):
+    def settle():
+        values = once("load", lambda: {"due": date(2027, 2, 1), "sum": Decimal("4.50")})
+        return ask("When?", form=values).form
+
+    run = AskingRun(driver, settle)
+    assert run.outcome.handoff["question"]["form"]["due"]["schema"]["format"] == "date"
+    run.answer(due="2027-02-03", sum="4.50")
+    assert run.result == {"due": "2027-02-03", "sum": "4.50"}
 
 
 def test_an_answer_with_one_option_is_true(driver):

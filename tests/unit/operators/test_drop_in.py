@@ -105,7 +105,7 @@ def test_invalid_default_has_the_standard_message() -> None:
 @pytest.mark.parametrize("name", NAMES)
 @needs_current_standard_provider
 def test_the_summary_after_an_answer_has_every_standard_key(name: str, driver: Driver) -> None:
-    """The return value also matches, with ``timedout`` added."""
+    """The return value also matches, with ``timedout`` and ``outcome`` added."""
     option = {"ApprovalOperator": "Approve", "HITLBranchOperator": "x", "HITLEntryOperator": "OK"}.get(
         name, "a"
     )
@@ -120,7 +120,7 @@ def test_the_summary_after_an_answer_has_every_standard_key(name: str, driver: D
     same = set(theirs) - {"serialized_params"}
     assert {k: mine[k] for k in same} == {k: theirs[k] for k in same}
     if isinstance(returned, dict) and "chosen_options" in returned:
-        assert {k: v for k, v in also.items() if k != "timedout"} == returned
+        assert {k: v for k, v in also.items() if k not in ("timedout", "outcome")} == returned
         assert also["timedout"] is False
 
 

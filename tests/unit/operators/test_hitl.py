@@ -374,6 +374,7 @@ def test_an_answer_is_returned_with_every_key(driver: Driver) -> None:
         "responded_at": WHEN,
         "responded_by_user": ADA,
         "timedout": False,
+        "outcome": "answered",
     }
     kept = driver.supervisor.xcom("ask", "handoff")
     assert (kept["outcome"], kept["code"], kept["approval_key"]) == ("answered", None, "ask")

@@ -51,8 +51,10 @@ def test_hidden_page_field_is_removed(as_text: bool) -> None:
 def test_the_result_has_a_comment_only_where_there_is_one() -> None:
     """Otherwise it has only the standard keys."""
     answer = Answer(chosen_options=("a",), respondent=ADA, responded_at=WHEN)
-    assert "comment" not in build_result(answer, timedout=False)
-    assert build_result(answer.model_copy(update={"comment": "c"}), timedout=False)["comment"] == "c"
+    assert "comment" not in build_result(answer, "answered", timedout=False)
+    assert (
+        build_result(answer.model_copy(update={"comment": "c"}), "answered", timedout=False)["comment"] == "c"
+    )
 
 
 def test_the_record_is_json() -> None:

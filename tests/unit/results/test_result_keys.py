@@ -304,3 +304,42 @@ def test_a_callback_needs_no_edge(driver):
         ]
     driver.answer(request, "Approve")
     assert received == ["['Approve']"]
+
+
+@pytest.mark.compat
+@pytest.mark.parametrize(
+    ("option", "values", "expected"),
+    [("Approve", {}, ["approved", None]), ("Reject", {"comment": "Too much"}, ["rejected", "Too much"])],
+)
+@pytest.mark.parametrize(
+    "add_request",
+    [review({"path": "a.csv"}), review(420), lambda: ApprovalOperator(task_id="ask", subject="Pay?").output],
+)
+def test_every_request_offers_its_outcome_and_its_comment(driver, add_request, option, values, expected):
+    """A misspelled key still fails."""
+    assert read_keys(driver, add_request, "outcome comment coment", option, **values) == [*expected, MISSING]
+
+
+def test_a_result_or_a_function_keeps_its_own_outcome(driver):
+    """Handoff's record replaces neither."""
+    assert read_keys(driver, review({"outcome": "won", "comment": None}), "outcome comment") == ["won", None]
+    push = task.approval(task_id="push")(lambda ti: ti.xcom_push(key="outcome", value="won") or 1)
+    assert read_keys(driver, push, "outcome") == ["won"]
+
+
+def test_a_key_below_a_missing_respondent_is_none(driver):
+    """A rule has approved."""
+
+    def add_approval():
+        return ApprovalOperator(task_id="ask", subject="Pay?", approve_if=lambda _: True).output
+
+    assert read_keys(driver, add_approval, "responded_by_user.name responded_by_user.nmae") == [None, MISSING]
+
+
+@pytest.mark.compat
+def test_a_dictionary_with_an_empty_key_arrives_whole(driver):
+    """Airflow's API has no address for that key."""
+    result = {"north": 3, "": 1, "N/A": 2}
+    assert read_keys(driver, review(result, dict), "north") == [3]
+    assert driver.supervisor.xcom("compute") == result
+    assert [driver.supervisor.xcom("compute", name) for name in result] == [3, None, 2]

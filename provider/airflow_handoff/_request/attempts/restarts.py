@@ -72,5 +72,5 @@ def fetch_earlier_decision(
     """Return how the request was decided before its task was cleared, if it was."""
     position = call.position if call else None
     question = QuestionIdentity(state.digest, hash_subject(state.question.subject), position)
-    record = plugin_calls.fetch_earlier_decision(ti, question)
+    record = plugin_calls.fetch_earlier_decision(ti, (*question, state.held) if state.held else question)
     return EarlierDecision.parse(record) if record else None

@@ -8,7 +8,7 @@ from typing import Any
 
 from airflow.sdk import XComArg
 
-from airflow_handoff.compat.structure import MappedOperator, list_expand_inputs
+from airflow_handoff.compat.structure import MappedOperator, inherits_trigger_rule, list_expand_inputs
 from airflow_handoff.hitl.guards import indexes
 from airflow_handoff.hitl.guards.indexes import Axis
 from airflow_handoff.hitl.guards.routing import NEED_ONE_SUCCESS
@@ -81,22 +81,32 @@ def find_unprotected_tasks(task: Any) -> list[str]:
     items = matcher.match_items()
     absent = matcher.find_absent_tasks(matcher.downstream, has_result=not matcher.withholds)
 
+    @functools.cache
+    def ignores_rejection(name: str) -> bool:
+        """Return whether a task runs as if the rejected item had never been there."""
+        if name in absent:  # It has instances only for the approved items, so none of them is skipped.
+            return True
+        step = task.dag.task_dict[name]
+        has_own_rule = step.trigger_rule != "all_success" and not inherits_trigger_rule(step)
+        if name in task.downstream_task_ids or has_own_rule:
+            return False
+        return all(map(ignores_rejection, step.upstream_task_ids & set(matcher.downstream)))
+
     def runs_for_rejected(downstream_task: Any) -> bool:
         mapping = matcher.get_mapping(downstream_task.task_id)
-        parents = downstream_task.upstream_task_ids & set(matcher.downstream)
-        if (
-            not mapping.axes
-            or downstream_task.is_teardown
-            or not any(matcher.get_mapping(parent_id).axes for parent_id in parents)
-        ):
+        if not mapping.axes or downstream_task.is_teardown:
             return False
+        parents = downstream_task.upstream_task_ids & set(matcher.downstream)
+        rule = downstream_task.trigger_rule
         is_related = downstream_task.task_id in items.related or downstream_task.task_id in items.same
-        if downstream_task.trigger_rule in NEED_ONE_SUCCESS:
+        has_mapped_parent = any(matcher.get_mapping(parent_id).axes for parent_id in parents)
+        if rule in NEED_ONE_SUCCESS and has_mapped_parent:
             return not is_related and not mapping.shares_group_with(matcher.decider)
-        if downstream_task.trigger_rule == "all_success":
-            # These parents have instances only for the approved items, so none of them is skipped.
-            return is_related and parents <= absent
-        return bool(downstream_task.trigger_rule == "none_failed")
+        if rule == "none_failed":
+            return has_mapped_parent
+        return (
+            rule in ("all_success", *NEED_ONE_SUCCESS) and is_related and all(map(ignores_rejection, parents))
+        )
 
     candidates = set(matcher.downstream) - task.downstream_task_ids - absent
     return sorted(name for name in candidates if runs_for_rejected(task.dag.task_dict[name]))

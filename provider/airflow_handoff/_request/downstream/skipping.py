@@ -220,6 +220,17 @@ def skip_tasks(
         raise DownstreamTasksSkipped(tasks=[])  # type: ignore[no-untyped-call]
 
 
+def skip_before_failing(task: BaseOperator, context: Context, routing: Routing) -> None:
+    """Record a failure's routing, and skip its tasks, whose trigger rules would start them."""
+    record_routing(context, routing)
+    targets = [task.dag.task_dict[name] for name in sorted(routing.skipped)]
+    plan = plan_skips(task, targets, context["ti"])
+    try:
+        skip_instances(context["ti"], plan, policy=routing.reject_policy)
+    except DownstreamTasksSkipped as signal:  # Airflow would mark the task as successful.
+        comms.skip_task_instances(signal.tasks)
+
+
 def select_direct_downstream(task: BaseOperator, names: Collection[str]) -> list[Operator]:
     """Return the direct downstream tasks listed in *names*."""
     return [target for target in list_skippable_tasks(task, all_levels=False) if target.task_id in names]

@@ -16,6 +16,7 @@ from airflow.sdk import Param, timezone
 from pydantic import TypeAdapter, ValidationError
 
 from airflow_handoff.compat.params import has_default, select_task_params
+from airflow_handoff.compat.python import is_template_string
 from airflow_handoff.compat.structure import ParamsDict
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.delivery.links import parse_query_value
@@ -83,6 +84,14 @@ def deduplicate_options(options: Iterable[Any]) -> list[Any]:
     if not all(isinstance(option, str) for option in option_list):
         return option_list  # Validation reports them, and they may not be hashable.
     return list(dict.fromkeys(option_list))
+
+
+def check_texts(subject: object, body: object) -> None:
+    """Raise :class:`InvalidQuestion` for a t-string, which approvers would see as Python code."""
+    if is_template_string(subject) or is_template_string(body):
+        raise InvalidQuestion(
+            'The subject or the body is a t-string. Write an f-string, as in f"Pay {amount}?".'
+        )
 
 
 def collect_errors(validate: Callable[..., object], *values: object) -> list[str]:

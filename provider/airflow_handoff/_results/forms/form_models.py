@@ -27,8 +27,12 @@ class FilledForm:
         self._values = nest_alias_paths(
             model_class, form_secrets.drop_untouched_defaults(model_class, values)
         )
-        # A validator can change its input in place.
-        self.model: BaseModel = modelform.validate_as(model_class, copy.deepcopy(self._values))
+        try:  # A validator can change its input in place.
+            self.model: BaseModel = modelform.validate_as(model_class, copy.deepcopy(self._values))
+        except ValueError:
+            raise
+        except Exception as error:
+            raise ValueError(f"{modelform.describe_exception(error)}.") from error
 
     def prepare_for_xcom(self, *, may_be_modified: bool = False) -> Any:
         """Return what to push instead of the model. That is the model itself if it arrives intact.

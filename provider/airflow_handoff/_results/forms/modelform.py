@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import csv
 import json
 import re
 from collections.abc import Mapping
+from datetime import date, time, timedelta
 from decimal import Decimal
 from typing import Any
+from uuid import UUID
 
 from airflow.sdk import Param
 from pydantic import BaseModel, TypeAdapter, ValidationError
@@ -15,8 +18,9 @@ from pydantic_core import to_jsonable_python
 
 from airflow_handoff._results import keys
 from airflow_handoff._results.hints import is_model
-from airflow_handoff._results.values import is_numpy_scalar, sort_sets
+from airflow_handoff._results.values import is_numpy_scalar, sort_sets, to_builtin_class
 from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.hitl.fields.registry import find_column_type
 from airflow_handoff.hitl.fields.schema import list_json_types
 
 _REFERENCE_PREFIX = "#/$defs/"
@@ -28,6 +32,11 @@ _DECIMAL_KEYWORDS = {
     "multiple_of": "multipleOf",
     "decimal_places": "decimalPlaces",
     "max_digits": "maxDigits",
+}
+#: What it means for the user if a validator cannot read their file.
+_FILE_ERRORS: dict[type, str] = {
+    csv.Error: "the file cannot be read as CSV. Look for a quotation mark that is not closed",
+    UnicodeDecodeError: 'the file is not text in UTF-8. In Excel, save it as "CSV UTF-8"',
 }
 
 
@@ -90,8 +99,16 @@ def convert_form_to_params(form: object) -> dict[str, Any]:
         values = keys.rename_to_input_keys(type(form), to_form_value(form, "the form"))
         return _clear_secret_values(build_model_params(type(form), values), form)
     if isinstance(form, Mapping):
-        return dict(form)
+        return {name: _convert_initial_value(value) for name, value in form.items()}
     raise InvalidQuestion(f'"form" must be a mapping of params or a pydantic model, got {form!r}.')
+
+
+def _convert_initial_value(value: object) -> object:
+    """Make a field of a value that JSON lacks, such as a date from ``once()``."""
+    if not isinstance(value, date | time | timedelta | Decimal | UUID):
+        return value
+    column_type = find_column_type(to_builtin_class(type(value)))
+    return Param(to_form_value(value), **(column_type.schema if column_type else {}))
 
 
 def _clear_secret_values(params: Mapping[str, Param], instance: BaseModel) -> dict[str, Param]:
@@ -192,8 +209,17 @@ def validate_as(annotation: Any, value: Any, path: tuple[str | int, ...] = ()) -
 
 def describe_errors(error: ValidationError, path: tuple[str | int, ...] = ()) -> str:
     """Return one sentence for approvers about each of Pydantic's errors."""
-    items = error.errors(include_url=False, include_context=False)
-    return " ".join(_format_error((*path, *item["loc"]), item["msg"]) for item in items)
+    return " ".join(
+        _format_error(
+            (*path, *item["loc"]), _FILE_ERRORS.get(type(item.get("ctx", {}).get("error")), item["msg"])
+        )
+        for item in error.errors(include_url=False)
+    )
+
+
+def describe_exception(error: Exception) -> str:
+    """Word an exception of a validator that Pydantic does not convert."""
+    return _FILE_ERRORS.get(type(error), f"{type(error).__name__}: {error}")
 
 
 def _format_error(path: tuple[str | int, ...], message: str) -> str:

@@ -22,6 +22,7 @@ from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.fields import resolve_schema_type
 from airflow_handoff.hitl.fields.numbers import Number
 from airflow_handoff.hitl.files import MAX_TABLE_BYTES, MB, File
+from airflow_handoff.hitl.masking import has_password_format
 from airflow_handoff.hitl.presentation.text import humanize_name
 from airflow_handoff.hitl.question import find_json_problems
 from airflow_handoff.hitl.state import MaskedCells, ShownTable
@@ -75,6 +76,7 @@ class TableProposal:
         proposed = masking.mask_rows(table.rows.json, columns, not_secret)
         _check_keys(table, table.rows.json, proposed, RESULT_LABEL)
         hidden = _find_hidden_columns(table.rows.json, proposed)
+        hidden.update(name for name in editable if has_password_format(columns[name]))  # It may be empty.
         contents = {}
         before = None
         if table.old_rows is not None:
@@ -197,7 +199,8 @@ def _find_masked_cells(
     for name in sorted(columns):
         keys = frozenset(key for key, row in rows.items() if row.get(name) != shown_rows[key].get(name))
         has_sensitive_name = name not in not_secret and masking.is_sensitive(name)
-        keys_by_column[name] = None if has_sensitive_name or len(keys) == len(rows) else keys
+        is_secret = has_sensitive_name or has_password_format(table.input_schemas[name])
+        keys_by_column[name] = None if is_secret or len(keys) == len(rows) else keys
     return MaskedCells(columns=tuple(keys_by_column.items()))
 
 

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import functools
+import json
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import cached_property
 from typing import Any
 
 from airflow_handoff._results import corrections, masking, transport
@@ -174,7 +176,7 @@ class PatchedTable:
             if selected.cells:
                 changes[selected.key] = self._mask_cells(selected, selected.cells, not_secret)
         for key in changes.keys() & self.patch.excluded.keys():
-            changes[key] = secrets.redact_in_task(changes[key], not_secret)
+            changes[key] = self._mask_values(changes[key], not_secret)
         for key, cells in self.patch.changes.items():
             changes[key] = {
                 name: cell if cell == cells[name] else masking.mark_as_changed(cell)
@@ -184,12 +186,19 @@ class PatchedTable:
 
     def _mask_cells(self, selected: SelectedRow, cells: Row, not_secret: Collection[str]) -> Row:
         """Mask the new cells of a row, which may repeat a secret that was masked in it."""
-        masked: Row = secrets.redact_in_task(cells, not_secret)
+        masked = self._mask_values(cells, not_secret)
         if not self.review.table.hidden:
             return masked
         shown_row = masking.remove_change_marks(self._get_shown_row(selected))
         stored_row = secrets.redact_in_task(self._get_stored_row(selected), not_secret)
         return dict(ShownMasks(stored_row, shown_row).mask_value(masked))
+
+    def _mask_values(self, cells: Row, not_secret: Collection[str]) -> Row:
+        return masking.mask_password_cells(secrets.redact_in_task(cells, not_secret), self._column_schemas)
+
+    @cached_property
+    def _column_schemas(self) -> Any:
+        return json.loads(self.review.table.columns)
 
     def _get_shown_row(self, selected: SelectedRow) -> Row:
         if selected.old_position is not None and self.review.before is not None:

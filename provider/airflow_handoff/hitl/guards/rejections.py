@@ -6,14 +6,15 @@ from collections.abc import Collection, Iterable, Iterator
 from functools import cached_property
 
 from airflow_handoff.hitl.guards import branches
-from airflow_handoff.hitl.guards.consequences import Consequences, OpenRequest, picks_paths
-from airflow_handoff.hitl.guards.evidence import InstanceDecision
-from airflow_handoff.hitl.guards.graph import Graph, Node
+from airflow_handoff.hitl.guards.consequences import Consequences, OpenRequest, is_excluded, picks_paths
+from airflow_handoff.hitl.guards.evidence import InstanceDecision, infer_rejection_routing
+from airflow_handoff.hitl.guards.graph import Graph, Node, cache_on_graph
 from airflow_handoff.hitl.guards.routing import Routing
+from airflow_handoff.hitl.guards.trigger_rules import SKIPPED, find_stopped_tasks
+from airflow_handoff.hitl.task_rules import JOIN_RULES
 
 #: A join with this rule waits for the approval's path, and its author may expect it to need that path.
 STOPPED_JOIN_RULE = "none_failed_min_one_success"
-_JOIN_RULES = ("none_failed", STOPPED_JOIN_RULE, "one_success")
 _FAILURE_RULES = ("one_failed", "all_failed")
 
 
@@ -26,13 +27,14 @@ class JoinFinder:
         self._request_id = run.node.task_id
 
     def iter_joins(self, task_ids: Iterable[str]) -> Iterator[Node]:
-        """Yield the joins that follow a branch, or have a parent upstream of the request."""
+        """Yield the joins whose trigger rule has another explanation than the request."""
         for node in map(self._graph.nodes.__getitem__, task_ids):
-            if node.trigger_rule not in _JOIN_RULES or node.kind in ("summary", "gate"):
+            if node.trigger_rule not in JOIN_RULES or node.kind in ("summary", "gate"):
                 continue
             if node.arguments.get("_is_empty") and not (node.children or node.arguments.get("outlets")):
                 continue
-            if node.parents & self._upstream_ids or self._follows_branch(node):
+            is_explained = node.task_id in self._run.node.rules.explained_joins
+            if is_explained or node.parents & self._upstream_ids or self._follows_branch(node):
                 yield node
 
     def iter_running_joins(
@@ -97,6 +99,33 @@ def find_unstopped_tasks(graph: Graph, node: Node, routing: Routing) -> list[str
         consequences = run.follow_decision(InstanceDecision("success", routing))
         task_ids |= join_ids & {join.task_id for join in JoinFinder(run).iter_running_joins(consequences)}
     return sorted(task_ids)
+
+
+@cache_on_graph(max_entries=1024)
+def find_batch_joins(graph: Graph, approval_id: str) -> frozenset[str]:
+    """Return the unmapped joins that would run although every item of a mapped approval was rejected."""
+    approval = graph.nodes[approval_id]
+    rules = approval.rules
+    skips = rules.is_routing_known and rules.on_reject in (None, "skip") and not rules.fail_on_reject
+    if not (approval.is_mapped and rules.kind == "approval" and skips):
+        return frozenset()
+    downstream_ids = graph.find_relatives(approval_id, upstream=False)
+    rejection = InstanceDecision("success", infer_rejection_routing(graph, approval))
+    excluded_ids = [
+        name for name in downstream_ids if is_excluded(graph, approval, graph.nodes[name], rejection)
+    ]
+    stopped_ids = find_stopped_tasks(graph, dict.fromkeys(excluded_ids, SKIPPED))
+    join_ids = [
+        node.task_id
+        for node in map(graph.nodes.__getitem__, downstream_ids - stopped_ids - set(rules.intended_joins))
+        if node.trigger_rule == STOPPED_JOIN_RULE
+        and not node.is_mapped
+        and approval_id not in node.parents
+        and node.parents & downstream_ids <= stopped_ids
+    ]
+    if not join_ids:
+        return frozenset()
+    return frozenset(join.task_id for join in JoinFinder(OpenRequest(graph, approval)).iter_joins(join_ids))
 
 
 def route_failure(graph: Graph, node: Node, routing: Routing, unstopped_ids: Collection[str]) -> Routing:

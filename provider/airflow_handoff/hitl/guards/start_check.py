@@ -28,6 +28,7 @@ from airflow_handoff.hitl.guards.evidence import (
 from airflow_handoff.hitl.guards.graph import Graph, Node, cache_on_graph
 from airflow_handoff.hitl.guards.joins import Choices, Join, JoinCheck, find_join
 from airflow_handoff.hitl.guards.moved_items import deny_moved_item
+from airflow_handoff.hitl.guards.rejections import find_batch_joins
 from airflow_handoff.hitl.guards.routing import NEED_ONE_SUCCESS, ItemMatches, count_votes_needed
 from airflow_handoff.hitl.guards.trigger_rules import ACCEPT_SKIPS, START_EARLY
 
@@ -121,6 +122,7 @@ class StartCheck:
             ]
         if node.trigger_rule in ACCEPT_SKIPS:
             exclusions.append(self._find_displaced_gates(node, evidence))
+            exclusions.append({None: self._find_rejected_batch(node, evidence)})
         needs = self._needs[node.task_id]
         required = [
             self._find_parent_denials(parent, node, denials_by_task, evidence) for parent in needs.required
@@ -168,6 +170,18 @@ class StartCheck:
             for name in sorted(self.graph.upstream_deciders[node.task_id])
             if evidence[name].is_superseded
         ]
+
+    def _find_rejected_batch(self, node: Node, evidence: Mapping[str, Evidence]) -> Denial | None:
+        """Skip a join that only another parent would start after a mapped approval has approved no item."""
+        for name in sorted(self.graph.upstream_deciders[node.task_id]):
+            if node.task_id not in find_batch_joins(self.graph, name):
+                continue
+            decisions = evidence[name].decisions.values()
+            rejections = [decision for decision in decisions if decision.routing and decision.routing.skipped]
+            unasked_count = sum(decision.state == NOT_ASKED for decision in decisions)
+            if rejections and len(rejections) + unasked_count == len(decisions):
+                return reasons.skip_by_decision(name, f"every item of {name} was rejected", "excluded")
+        return None
 
     def _find_displaced_gates(self, node: Node, evidence: Mapping[str, Evidence]) -> Denials:
         """Return the instances of *node* that would take a displaced approval for one that was bypassed."""

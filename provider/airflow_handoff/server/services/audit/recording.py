@@ -154,6 +154,7 @@ def _select_slack_threads(state: RequestState) -> dict[str, str]:
 def _build_recovery_record(request: StoredRequest) -> entries.Recovery:
     """Record which round or ``ask()`` call is open."""
     recovery = entries.Recovery(version=formats.RECOVERY.version, question_number=request.question_number)
+    recovery.result_digest = request.state.held if request.state else None
     call = strip_envelopes(unwrap_mapping(request.record.next_kwargs).get("asked"))
     if isinstance(call, Mapping) and "name" in call:
         recovery.call_name = replay.hash_name(call["name"])

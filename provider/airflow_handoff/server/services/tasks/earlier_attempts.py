@@ -48,7 +48,8 @@ def read_earlier_attempts(request: StoredRequest, recorded: TaskRequests) -> Ear
         return EarlierAttempts()
     position = request.call.position if request.call else None
     question = QuestionIdentity(request.digest, hash_subject(request.question.subject), position)
-    decision = _find_earlier_decision(request.record, recorded, question)
+    result_digest = request.state.held if request.state else None
+    decision = _find_earlier_decision(request.record, recorded, question, result_digest)
     if decision and request.state is None and request.status is RequestStatus.BUSY:  # Its digest is unknown.
         decision = decision._replace(has_other_content=False)
     events = _read_events_if_retried(request, recorded.current)
@@ -64,9 +65,12 @@ def read_earlier_attempts(request: StoredRequest, recorded: TaskRequests) -> Ear
 
 
 def describe_earlier_decision(record: RequestRecord, question: Sequence[Any]) -> dict[str, Any]:
-    """Return that decision to the calling task, which notifies users before it stores its question."""
+    """Return that decision to the calling task, which notifies users before it stores its question.
+
+    :param question: A ``QuestionIdentity``, and the digest of the result if there is one.
+    """
     recorded = read_task_requests([record])[record.ti_id]
-    decision = _find_earlier_decision(record, recorded, QuestionIdentity(*question))
+    decision = _find_earlier_decision(record, recorded, QuestionIdentity(*question[:3]), *question[3:])
     return {"decision": decision.serialize() if decision else None}
 
 
@@ -83,7 +87,10 @@ def _read_events_if_retried(request: StoredRequest, recorded: RecordedRequest) -
 
 
 def _find_earlier_decision(
-    record: RequestRecord, recorded: TaskRequests, question: QuestionIdentity
+    record: RequestRecord,
+    recorded: TaskRequests,
+    question: QuestionIdentity,
+    result_digest: str | None = None,
 ) -> EarlierDecision | None:
     """Return the latest decision about a question. A pending request may have been cleared since."""
     cleared = _read_moved_requests(record, recorded, question.digest) or recorded.cleared
@@ -99,6 +106,14 @@ def _find_earlier_decision(
     if not decisions:
         return None
     decision = decisions[-1]
+    opposed_results = {
+        entry.details.recovery.result_digest
+        for request in cleared
+        for entry in request.filter_entries(entries.Decision)
+        if entry.details.recovery and entry.details.digest in decision.opposed_digests
+    }
+    if result_digest and result_digest in opposed_results:  # Another subject does not make it a new result.
+        decision = decision._replace(opposed_digests=decision.opposed_digests | {question.digest})
     return decision._replace(has_other_content=_has_other_content(decision, recorded.current, question))
 
 
