@@ -60,9 +60,8 @@ def _build_nodes(make, choosers, other_parents, rules, **inside):
     last = make.draw(("ask", "prepare"))
     others = make.draw(other_parents)
     rule = make.draw(rules)
-    is_fed_from_before = (
-        last == "prepare" and rule == _MIN_ONE and not {"source", "choose"}.isdisjoint(others)
-    )
+    succeeding = {"source", "choose", *(["auto"] if choosers is _SHORT_CIRCUITS else [])}
+    is_fed_from_before = last == "prepare" and rule == _MIN_ONE and not succeeding.isdisjoint(others)
     if is_fed_from_before and not ask.arguments.get("ignore_downstream_trigger_rules"):
         ask = replace(ask, arguments=ask.arguments | {"fails_for_join": True})
     yield ask

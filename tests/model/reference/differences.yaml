@@ -26,7 +26,7 @@ no_retry:
   reason: "[A decision is final](../hitl/operators.md#approvals)"
 
 unstopped_work:
-  situation: A rejection skips the path to a join with `none_failed_min_one_success`, which has a parent before the approval or follows a branch. Or a later mapped task without `none_failed` would run for a rejected item.
+  situation: A rejection skips the path to a join with `none_failed_min_one_success`, which has another reason for that rule, such as a branch. Or a later mapped task without `none_failed` would run for a rejected item.
   standard: That task runs.
   handoff: The approval fails without retries, so the task does not run.
   reason: "[Mistakes that fail a task](guards.md#mistakes-that-fail-a-task)"

@@ -72,7 +72,7 @@ def test_cli_help_imports_no_subpackage():
     )
     assert tops(modules) <= {"airflow_handoff", "click", "_colorama"}
     rooms = {m.split(".")[1] for m in modules if m.startswith("airflow_handoff.")}
-    assert rooms <= {"cli", "exceptions", "output"}
+    assert rooms <= {"cli", "exceptions", "_utils"}
 
 
 def test_client_commands_do_not_import_pydantic():
