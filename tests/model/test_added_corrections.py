@@ -93,7 +93,7 @@ def test_an_approver_is_told_that_their_exclusion_was_undone(airflow, assignees)
     airflow.emails.clear()
     run.approve("bob", excluded_rows={"INV-4102": "Paid"})
     (message,) = messages(airflow, "ada")
-    assert "bob undid or replaced your exclusion of INV-4101." in message
+    assert "Bob Example undid or replaced your exclusion of INV-4101." in message
     assert "undid" not in "".join(messages(airflow, "cleo"))
     run.approve("cleo")
     assert list(released(run)) == ["INV-4100", "INV-4101"]
@@ -107,4 +107,4 @@ def test_only_restoring_a_fields_old_value_undoes_its_correction(airflow):
     run.approve("bob", note="b")
     assert messages(airflow, "ada") == []
     run.approve("cleo", amount=5)
-    assert "cleo undid or replaced your correction of amount." in messages(airflow, "ada")[0]
+    assert "Cleo Example undid or replaced your correction of amount." in messages(airflow, "ada")[0]

@@ -231,8 +231,8 @@ def test_approver_who_is_asked_again_reads_what_the_other_changed(airflow, hooks
     response = run.send("bob", row_changes=patch | {"INV-4119": {"amount": "7.00"}}, excluded_rows={})
     assert "bob approved with 1 row restored and 1 row corrected" in response.json()["progress"]
     email = airflow.emails[-1].get_body("plain").get_content().splitlines()
-    assert email[0] == "bob undid or replaced your exclusion of INV-4115."
-    assert {"bob restored INV-4115", "bob corrected INV-4119 (amount)"} <= set(email)
+    assert email[0] == "Bob Example undid or replaced your exclusion of INV-4115."
+    assert {"Bob Example restored INV-4115", "Bob Example corrected INV-4119 (amount)"} <= set(email)
 
 
 def test_table_without_corrections_cannot_be_approved_unseen(airflow, hooks):

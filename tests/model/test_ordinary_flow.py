@@ -95,12 +95,12 @@ def test_a_partition_is_named_and_has_only_its_own_newer_runs(airflow, cli):
         open_page(run, f"/handoff/inbox?dag={run.dag_id}").text,
         cli("pending", "--dag-id", run.dag_id).output,
     ):
-        assert re.findall(r"partition (\w+)", listing) == ["portugal", "norway"]
+        assert re.findall("portugal|norway", listing) == ["portugal", "norway"]
     assert "partition: norway" in cli("show", f"{run.dag_id}/S/ask").output
     add_partition("T", "portugal")
     assert "A newer request about portugal is waiting" in open_page(run, build_page_url(run, "ask")).text
     run.answer("ask", "Approve")
-    assert "partition portugal" in open_page(run, f"/handoff/history?dag={run.dag_id}").text
+    assert "· portugal" in open_page(run, f"/handoff/history?dag={run.dag_id}").text
 
 
 @pytest.mark.full

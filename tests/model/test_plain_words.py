@@ -10,6 +10,7 @@ from airflow.sdk.definitions._internal.contextmanager import DagContext
 from dev.payments import Payments, add_step
 from tests.model.reviews import Page, Review, link, payments
 
+from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLEntryOperator
 
 _JARGON = re.compile(
@@ -109,7 +110,8 @@ def test_a_batch_says_who_was_first(airflow):
 def test_a_password_in_the_configuration_is_masked(airflow):
     def build():
         DagContext.get_current().params["pin"] = Param("", type="string", format="password")
-        ApprovalOperator(task_id="ask", subject="Pay?") >> add_step("pay")
+        ask = ApprovalOperator(task_id="ask", subject="Pay?", assigned_users=["ada"], notifiers=RequestMail())
+        ask >> add_step("pay")
 
     run = Payments(airflow, build)
     conf = {"pin": "hunter-2", "amount": 7001}
@@ -118,3 +120,21 @@ def test_a_password_in_the_configuration_is_masked(airflow):
     ).is_success
     page = open_page(run, "ada", f"/handoff/answer?dag_id={run.dag_id}&run_id=S&task_id=ask")
     assert ("7001" in page.text, "hunter-2" in page.response.text) == (True, False)
+    assert "hunter-2" not in read_email(airflow.emails[-1])
+
+
+def read_email(email):
+    return email.get_body(("plain",)).get_content()
+
+
+def test_emails_name_people_and_no_tasks(airflow):
+    sent_count = len(airflow.emails)
+    mail = RequestMail()
+    arguments = {"required_approvals": 2, "notifiers": mail, "answered_notifiers": mail}
+    run = Review(airflow, {"amount": 5}, assigned_users=["ada", "bob"], **arguments)
+    run.approve("ada")
+    run.approve("bob")
+    emails = airflow.emails[sent_count:]
+    texts = [read_plain_text(email.get_body(("html",)).get_content()) for email in emails]
+    assert "requested by Rita Example" in texts[0]
+    assert "Ada Example and Bob Example" in texts[-1]

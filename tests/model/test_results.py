@@ -267,7 +267,7 @@ def test_the_total_follows_each_correction(airflow):
     airflow.advance(run.dag_id)
     for text in (run.page("bob"), *run.email("bob"), run.row()["body"]):
         assert ("3,751.50" in text, "2,501.00" in text, "{" in text) == (True, False, False)
-    assert "ada corrected this request" in run.get(old_link, None).text
+    assert "Ada Example corrected this request" in run.get(old_link, None).text
     run.submit(run.url, "bob", field_2_0_1="4")
     airflow.advance(run.dag_id)
     run.answer("ask", "Approve")

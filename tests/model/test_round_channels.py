@@ -61,8 +61,19 @@ def test_a_round_with_the_same_draft_is_announced(airflow):
     run.send("ada", "Reject", comment="Longer")
     emails = airflow.emails[sent_count:]
     assert sorted(email["to"] for email in emails) == ["ada@example.org", "bob@example.org"]
-    assert "ada asked for changes: Longer" in emails[0].get_body(("plain",)).get_content()
+    assert "Ada Example asked for changes: Longer" in emails[0].get_body(("plain",)).get_content()
     assert "This draft is the same as before." in read_changes(run.open("bob"))
+
+
+@pytest.mark.parametrize("keeps_edit", [True, False])
+def test_only_a_draft_without_the_edited_text_gets_a_warning(airflow, keeps_edit):
+    def revise(context, comment, review):
+        return Question(result=review.result if keeps_edit else "Dear Eva,\nno.")
+
+    run = Review(airflow, "Dear Eva,\nsorry.", edit=True, revise=revise)
+    page = run.open("ada").enter("field-0", "Dear Eva,\r\nwe are sorry.").enter("comment", "Go on")
+    page.press("Request changes").press("Request changes")
+    assert ("may lack those edits" in run.open("bob").text) != keeps_edit
 
 
 def test_the_previous_body_is_masked_and_a_new_attachment_is_named(airflow):

@@ -28,7 +28,7 @@ def test_a_stand_in_outlives_the_delegation_and_a_retry(airflow):
     run.delegate("dan", "cleo")
     run.approve("cleo")
     run.revoke_delegation("dan", "cleo")
-    assert "You approved. You may still" in read_page(run, "cleo")
+    assert "Change your answer" in read_page(run, "cleo")
     run.answer("bob")
     assert "Approved by cleo (for dan) and bob" in str(run.request())
     assert run.advance(kill_after=1)
@@ -63,9 +63,9 @@ def test_a_correction_is_announced_once_with_its_effect_on_the_recipient(airflow
     run.answer("bob", quantity=5)
     run.advance()
     change, effect, votes = read_last_email(run, "ada").splitlines()[1:4]
-    assert change.startswith("bob changed Quantity")
+    assert change.startswith("Bob Example changed Quantity")
     assert effect.startswith("Your approval no longer counts")
-    assert votes == "bob approved."
+    assert votes == "Bob Example approved."
     assert effect not in read_last_email(run, "cleo")
 
 

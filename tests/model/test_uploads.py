@@ -211,6 +211,15 @@ def test_the_input_stays_after_a_refused_file_an_outage_and_a_refused_answer(air
     assert contract.receipt.read_bytes() == b"receipt"
 
 
+def test_the_timeline_has_every_field_before_the_task_resumes(airflow, monkeypatch):
+    run = ask_for(airflow, CheckedContract)
+    monkeypatch.setattr(airflow, "advance", lambda dag_id: None)  # No worker is free.
+    page = run.open("ada").enter("field-1", "Typed")
+    submit(page, "Send", field_0=("contract.pdf", PDF), field_2=("receipt.png", b"receipt"))
+    timeline = run.open("ada").text.partition("Timeline")[2]
+    assert [text for text in ("contract.pdf", "Typed", "receipt.png") if text not in timeline] == []
+
+
 def test_back_keeps_the_file_and_a_refused_one_is_not_replaced_by_the_earlier(airflow):
     run = review_draft(airflow)
     summary = submit(run.open("ada").enter("field-0", "Typed"), "Approve", field_1=("contract.pdf", PDF))

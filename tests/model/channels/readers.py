@@ -48,7 +48,7 @@ class Reading(NamedTuple):
 
 def strip_tags(markup):
     """Return the text of HTML, with a line for each paragraph or item."""
-    return html.unescape(re.sub("<[^>]+>", "", re.sub("</(p|li)>", "\n", markup)))
+    return html.unescape(re.sub("<[^>]+>", "", re.sub("</(p|li|h2)>", "\n", markup)))
 
 
 def _find(pattern, text):
@@ -195,7 +195,7 @@ def find_disagreements(reading, story):
 
 def _normalize(text, reader):
     """Reduce each name to the username."""
-    text = re.sub(r" example(?: \(\w+\))?", "", text.lower())
+    text = re.sub(r" example(?: \((?!finance|security)\w+\))?", "", text.lower())
     text = text.replace("answer: approve by", "approved by").replace("answer: reject by", "rejected by")
     text = re.sub(r"\((for \w+)\)", r"\1", text)
     return re.sub(r"\byou\b(?! triggered)", reader or "you", text)
