@@ -200,7 +200,7 @@ def test_the_input_stays_after_a_refused_file_an_outage_and_a_refused_answer(air
     page = submit(page, "OK", field_0=("contract.pdf", PDF))
     assert (page.status, "secret-host" in page.response.text) == (503, False)
     store.is_down = False
-    submit(page, "OK", field_0=("blank.pdf", b"%PDF-1.7"))
+    submit(page.press("Check again"), "OK", field_0=("blank.pdf", b"%PDF-1.7"))
 
     page = open_page()
     assert "it has no signature" in page.text

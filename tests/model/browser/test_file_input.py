@@ -6,6 +6,7 @@ from __future__ import annotations
 
 from airflow.sdk import Param, task
 from tests.model.browser.tab import Tab
+from tests.model.test_uploads import ask_for, review_draft
 from tests.model.uploading import Store, Uploading
 
 from airflow_handoff.files import UploadedFile
@@ -50,3 +51,36 @@ def test_a_file_survives_a_reload_and_is_not_sent_for_a_refused_or_unfinished_on
     with site.lock:
         airflow.advance(run.dag_id)
     assert UploadedFile(**run.paid[0]["params_input"]["signed"]).read_bytes() == b"first"
+
+
+def test_the_pane_follows_the_chosen_file_and_the_page_says_what_is_in_the_way(
+    airflow, site, browser, tmp_path, monkeypatch
+):
+    store = Store(tmp_path, monkeypatch)
+    run = review_draft(airflow, required_approvals=2)
+    run.approve("bob", signed=run.upload("bob", b"The other text", "other.txt"))
+    tab = Tab(browser, site, run.url)
+    store.is_down = True
+    browser.run(DROP, "third.txt", "The third text")
+    browser.until("outage", lambda: "storage for attachments is unavailable" in browser.text())
+    tab.click("button[value=Approve]")
+    browser.until("reason", lambda: "the new file is not ready" in browser.text())
+    browser.until("second try", lambda: browser.run("return !!document.querySelector('.obstacle .error')"))
+
+    store.is_down = False
+    tab.click("button[value=Approve]")
+    browser.until("pane", lambda: "The third text" in browser.find(".pane").text)
+    assert ("The other text" in browser.text(), "is not ready" in browser.text()) == (False, False)
+    tab.submit("button[value=Approve]")
+    assert "Not sent yet" in browser.text()
+
+
+def test_an_error_goes_when_a_file_is_chosen(airflow, site, browser, tmp_path, monkeypatch):
+    Store(tmp_path, monkeypatch)
+    tab = Tab(browser, site, ask_for(airflow).url)
+    tab.submit(OK)
+    assert "This field is required" in browser.text()
+    browser.run(DROP, "a.pdf", "signed")
+    browser.until("upload", lambda: "a.pdf is ready" in browser.text())
+    assert ("This field is required" in browser.text(), "not saved" in browser.text()) == (False, False)
+    assert "sha256=" in browser.find(".chosen a").get_attribute("href")

@@ -5,7 +5,7 @@
   const page = JSON.parse(form.dataset.uploads);
   const create = (tag, properties) => Object.assign(document.createElement(tag), properties);
   const createButton = (textContent, onclick) => create("button", { type: "button", className: "link", textContent, onclick });
-  const createHeldNote = () => create("strong", { className: "held", role: "alert", textContent: "Your answer was not sent because of this file. " });
+  const createHeldNote = () => create("strong", { className: "held", role: "alert", textContent: "Your answer was not sent, because the new file is not ready. " });
   let latestInput = null;
 
   function readReason({ status, responseText }) {
@@ -23,7 +23,9 @@
     const notice = document.querySelector("#notice");
     const links = notice?.querySelectorAll(`a[href="#${id}"]`) ?? [];
     links.forEach((link) => (link.closest("li") ?? link).remove());
-    if (links.length && !notice.querySelector("li")) notice.remove();
+    if (!links.length || notice.querySelector("li")) return;
+    notice.querySelectorAll(":scope > p:first-child, ul").forEach((part) => part.remove());
+    if (!notice.firstElementChild) notice.remove();
   }
 
   // The server renders the page for the current input. Its files replace those of this one.
@@ -36,13 +38,16 @@
     const html = await fetch(page.action, { method: "POST", body }).then((reply) => reply.text()).catch(() => "");
     if (body !== latestInput) return;
     const next = new DOMParser().parseFromString(html, "text/html");
-    if (!next.querySelector("form[data-uploads]")) return;
+    for (const part of parts) part?.style.removeProperty("visibility");
+    if (!next.querySelector("form[data-uploads]")) {
+      const textContent = "These may not be the files that you have chosen. Reload the page to see those.";
+      return parts.find(Boolean).prepend(create("p", { className: "error", role: "alert", textContent }));
+    }
     const nextParts = selectors.map((selector) => next.querySelector(selector));
     // If a file has moved between the pane and the list, it takes the place that this page has.
     const moved = nextParts.filter((part, index) => part && !parts[index]);
     parts.forEach((part, index) => {
       part?.replaceChildren(...nextParts[index]?.childNodes ?? [], ...moved.splice(0).flatMap((other) => [...other.childNodes]));
-      part?.style.removeProperty("visibility");
     });
   }
 
