@@ -130,9 +130,7 @@ def check_installation(
         return FAILED, {}
     options = ("-q", "--tb=short", "--show-capture=no", "--disable-warnings")
     command = [venv / "bin" / "python", "-m", "pytest", *options, *tests]
-    minor_version = ".".join(installation.release.split(".")[:2])
-    settings = {"HANDOFF_DATABASE": "sqlite", "AIRFLOW__HANDOFF__UNTESTED_AIRFLOW": minor_version}
-    exit_code = subprocess.call(command, cwd=ROOT, env={**settings, **os.environ})
+    exit_code = subprocess.call(command, cwd=ROOT, env={"HANDOFF_DATABASE": "sqlite", **os.environ})
     return FAILED if exit_code else PASSED, read_package_versions(venv)
 
 

@@ -10,6 +10,7 @@ import tempfile
 
 import pytest
 
+from airflow_handoff.compat import versions
 from tests.tools import require_tools
 
 # Airflow's modules hold a million objects, which the default threshold would scan again and again.
@@ -25,6 +26,8 @@ for _name in [name for name in os.environ if name.startswith("AIRFLOW_")]:
     del os.environ[_name]
 _HOME = tempfile.TemporaryDirectory(prefix="handoff-airflow-")
 os.environ["AIRFLOW_HOME"] = _HOME.name
+if versions.IS_UNTESTED:  # For `make test-newest`.
+    os.environ["AIRFLOW__HANDOFF__UNTESTED_AIRFLOW"] = "{}.{}".format(*versions.get_airflow_version())
 
 #: The markers that all tests under a path get. A group builds its API server only once.
 PATH_MARKERS = {

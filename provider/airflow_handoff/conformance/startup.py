@@ -96,7 +96,7 @@ def build_startup_details(
 
 def build_answer_event(answer: Mapping[str, Any]) -> dict[str, Any]:
     """Add the user and the time to an answer, as Airflow serializes them when it resumes the task."""
-    zone = ["UTC", "pendulum.tz.timezone.Timezone", 1, True]
+    zone = ["UTC", "pendulum.tz.timezone.FixedTimezone", 1, True]
     moment = {
         "timestamp": FIXED_TIMESTAMP.timestamp(),
         "tz": {"__classname__": "builtins.tuple", "__version__": 1, "__data__": zone},

@@ -14,7 +14,7 @@ import airflow
 import pytest
 
 import airflow_handoff
-from airflow_handoff.compat.versions import IS_LATEST_OR_NEWER
+from airflow_handoff.compat.versions import IS_LATEST_OR_NEWER, IS_UNTESTED
 from airflow_handoff.doctor import imports
 
 pytestmark = [
@@ -100,6 +100,7 @@ def list_checked_names():
     return {name for names in imports.load_private_names().values() for name in names}
 
 
+@pytest.mark.skipif(IS_UNTESTED, reason="A later Airflow has other coincidences")
 def test_doctor_checks_every_private_name():
     unlisted = {name: path for name, path in find_used_names().items() if name not in list_checked_names()}
     assert unlisted == {}, "Use a public name, or add these to _airflow/private_names.yaml."

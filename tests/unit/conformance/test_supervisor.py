@@ -181,9 +181,7 @@ def test_answer_is_the_one_that_airflow_sends():
     """Airflow builds the event from its row, and serializes it into the kwargs of the task."""
     from airflow.models.hitl import HITLDetail
     from airflow.sdk.serde import serialize
-    from airflow.sdk.timezone import utc
 
     answer = {"chosen_options": ["yes"], "params_input": {"reason": "none"}}
-    moment = FIXED_TIMESTAMP.replace(tzinfo=utc)
-    row = SimpleNamespace(**answer, responded_at=moment, responded_by_user={"id": "1", "name": "ada"})
+    row = SimpleNamespace(**answer, responded_at=FIXED_TIMESTAMP, responded_by_user={"id": "1", "name": "ada"})
     assert build_answer_event(answer) == serialize(HITLDetail.as_resume_event_payload(row))
