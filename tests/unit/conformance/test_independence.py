@@ -46,7 +46,8 @@ from airflow_handoff_sdk import dag, task
 
 @dag(schedule="@daily", start_date="2026-01-01", tags=["kit"], params={"limit": 3})
 def conformance_dag():
-    extract = task(task_id="extract")(lambda ctx: list(range(1, ctx.params["limit"] + 1)))()
+    first_task = task(task_id="extract", retries=2, pool="kit")
+    extract = first_task(lambda ctx: list(range(1, ctx.params["limit"] + 1)))()
     scale = extract >> task(task_id="scale")(lambda factor: [2, 4, 6])(factor=2)
     total = task(task_id="total")(lambda rows: sum(rows))(scale)
     names = ("choose", "large", "small", "end.close")
