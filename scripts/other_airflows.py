@@ -129,9 +129,13 @@ def check_installation(
         print(error, file=sys.stderr)
         return FAILED, {}
     options = ("-q", "--tb=short", "--show-capture=no", "--disable-warnings")
-    command = [venv / "bin" / "python", "-m", "pytest", *options, *tests]
-    exit_code = subprocess.call(command, cwd=ROOT, env={"HANDOFF_DATABASE": "sqlite", **os.environ})
-    return FAILED if exit_code else PASSED, read_package_versions(venv)
+    command = [venv / "bin" / "python", "-m", "pytest", *options]
+    environment = {"HANDOFF_DATABASE": "sqlite", **os.environ}
+    # The `human` fixture configures Airflow for its whole process.
+    in_process = [test for test in tests if test.startswith("tests/inprocess/")]
+    groups = filter(None, ([test for test in tests if test not in in_process], in_process))
+    exit_codes = [subprocess.call([*command, *group], cwd=ROOT, env=environment) for group in groups]
+    return FAILED if any(exit_codes) else PASSED, read_package_versions(venv)
 
 
 def record_result(installation: Installation, outcome: str, versions: dict[str, str]) -> None:

@@ -38,6 +38,18 @@ def run_stub(stage, schema=OLD_SCHEMA, **settings):
     return errors
 
 
+def make_native(stage, monkeypatch):
+    """Make the task that of a native Dag, in a configured Dag bundle."""
+    from airflow.dag_processing.bundles import manager
+
+    classpath = "airflow.dag_processing.bundles.local.LocalDagBundle"
+    bundle = {"name": "b", "classpath": classpath, "kwargs": {"path": str(stage.folder)}}
+    monkeypatch.setenv("AIRFLOW__DAG_PROCESSOR__DAG_BUNDLE_CONFIG_LIST", json.dumps([bundle]))
+    stage.dag_file = "sales"
+    if cached := getattr(manager, "_get_bundle_config_source", None):  # Airflow 3.5 reads the option once.
+        monkeypatch.setattr(manager, "_get_bundle_config_source", cached.__wrapped__)
+
+
 @pytest.mark.parametrize("hook", ["pre_execute", "post_execute"])
 def test_a_hook_fails_the_stub(stage, hook):
     """``skip_if`` is a ``pre_execute``."""
@@ -92,19 +104,13 @@ def test_options_that_come_with_the_start_take_no_call(stage):
 def test_a_native_task_never_runs_as_another_user_than_the_named_one(stage, monkeypatch, default, fails):
     """Its code would have the worker's rights."""
     monkeypatch.setenv("AIRFLOW__CORE__DEFAULT_IMPERSONATION", default)
-    classpath = "airflow.dag_processing.bundles.local.LocalDagBundle"
-    bundle = {"name": "b", "classpath": classpath, "kwargs": {"path": str(stage.folder)}}
-    monkeypatch.setenv("AIRFLOW__DAG_PROCESSOR__DAG_BUNDLE_CONFIG_LIST", json.dumps([bundle]))
-    stage.dag_file = "sales"
+    make_native(stage, monkeypatch)
     assert ("default_impersonation" in run_stub(stage)) == fails
 
 
 def test_a_native_task_without_do_xcom_push_stores_no_result(stage, monkeypatch):
     """Airflow's SDKs offer the option, and leave it to the supervisor."""
-    classpath = "airflow.dag_processing.bundles.local.LocalDagBundle"
-    bundle = {"name": "b", "classpath": classpath, "kwargs": {"path": str(stage.folder)}}
-    monkeypatch.setenv("AIRFLOW__DAG_PROCESSOR__DAG_BUNDLE_CONFIG_LIST", json.dumps([bundle]))
-    stage.dag_file = "sales"
+    make_native(stage, monkeypatch)
     stage.api.do_xcom_push = False
     result = stage.script('set_xcom([1, 2]); set_xcom(3, "count"); succeed()')
     assert (result.state, result.api.xcoms) == ("success", {"count": 3})
