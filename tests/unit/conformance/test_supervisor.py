@@ -183,5 +183,7 @@ def test_answer_is_the_one_that_airflow_sends():
     from airflow.sdk.serde import serialize
 
     answer = {"chosen_options": ["yes"], "params_input": {"reason": "none"}}
-    row = SimpleNamespace(**answer, responded_at=FIXED_TIMESTAMP, responded_by_user={"id": "1", "name": "ada"})
+    row = SimpleNamespace(
+        **answer, responded_at=FIXED_TIMESTAMP, responded_by_user={"id": "1", "name": "ada"}
+    )
     assert build_answer_event(answer) == serialize(HITLDetail.as_resume_event_payload(row))
