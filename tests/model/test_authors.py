@@ -38,9 +38,9 @@ def test_equal_corrections_of_different_rows_have_their_own_authors(airflow):
     run.approve("bob", lines=lines(0, 0, 7))
     assert credits(run) == [("ada", "item-1"), ("bob", "item-2")]
     email = airflow.emails[-1].get_body("plain").get_content()
-    assert re.findall(r"(\w+) changed Lines, row \d \((item-\d)", email) == [
-        ("ada", "item-1"),
-        ("bob", "item-2"),
+    assert re.findall(r"(\w+) Example changed Lines, row \d \((item-\d)", email) == [
+        ("Ada", "item-1"),
+        ("Bob", "item-2"),
     ]
 
 

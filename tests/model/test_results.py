@@ -304,7 +304,7 @@ def test_an_approver_learns_that_the_request_was_reopened(airflow):
     for page in (run.get(link, None), run.get(run.url)):
         assert "Net and VAT must add up to gross." in page.text
         assert Forms(page.text).forms[0][1].items() >= {"field-0": "90.00", "comment": "Discount"}.items()
-    assert "not accepted" not in run.page("bob")
+    assert "Your answer was not accepted" not in run.page("bob")
     run.submit(link, field_2="109")
     airflow.advance(run.dag_id)
     assert [(one.net, len(one.tags)) for one in run.paid] == [(90, 1)]

@@ -27,8 +27,8 @@ def page(run, user="rita", task_id="ask", zone="UTC", index=-1):
 
 
 def events(markup):
-    """Return the timeline's answers, without their times."""
-    side = re.sub(r"<time.*?</time>", "", markup.partition("<h2>Timeline")[2])
+    """Return the timeline's answers, without their times and the labels of folded changes."""
+    side = re.sub(r"<time.*?</time>|<summary>\d+ changes?</summary>", "", markup.partition("<h2>Timeline")[2])
     return [strip_markup(item) for item in re.findall(r"<li.*?</li>", side, re.DOTALL)]
 
 
@@ -71,7 +71,8 @@ def test_vote_that_the_task_refuses_is_marked_at_once(airflow, monkeypatch):
 def test_rejection_does_not_mention_the_approve_endpoint(airflow):
     run = Run(airflow, APPROVAL)
     vote(run, "ada", approved=False)
-    assert events(page(run)) == ["Ada Example rejected · via REST API"]
+    assert events(page(run)) == ["Ada Example rejected"]
+    assert "rejected · via REST API" in page(run)
 
 
 def test_times_are_in_one_zone(airflow):

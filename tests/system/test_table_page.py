@@ -105,7 +105,7 @@ def test_twenty_thousand_invoices_take_a_few_clicks(run, axe):
         assert all(total in browser.text() for total in (*totals(rows), *totals(kept), *totals(disputed)))
         assert browser.run("return document.documentElement.scrollHeight") <= 900
         check(browser, "table-summary-groups", axe)
-        go(browser, f"Approve {len(kept):,} rows", "via request page")
+        go(browser, f"Approve {len(kept):,} rows", "You approved")
         assert stored(browser) == []
     assert run.wait_run() == "success"
     assert run.xcom("totals") == [len(kept), sum(row in kept for row in moved), *totals(kept)]
@@ -150,7 +150,7 @@ def test_unsent_changes_survive_back_a_reload_and_a_closed_tab(run):
         arrive(browser, "3 changes")
         assert run.hitl()[0]["response_received"] is False
         go(browser, "Approve…", "1,999 of 2,000 rows")
-        go(browser, "Approve 1,999 rows", "via request page")
+        go(browser, "Approve 1,999 rows", "You approved")
         (bobs,) = stored(browser)
         assert bobs["saved"]["cells"] == {"INV-4102": {"amount": ["2.00"]}}
         run.wait_settled()

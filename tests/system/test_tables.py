@@ -115,7 +115,7 @@ def test_a_table_is_reviewed_with_the_keyboard_alone(run):
         walk(browser, "#why-2")
         browser.press(*"Duplicate", ENTER)
         walk(browser, "[value=Approve]")
-        submit("via request page")  # The confirmation goes when the page reloads itself.
+        submit("You approved")  # The confirmation goes when the page reloads itself.
         run.wait_settled()
         browser.open(page_of(run, "review"))
         assert "INV-4101 excluded: Duplicate" in browser.text()
