@@ -3,6 +3,7 @@
 # tests/unit/compat/test_private_names.py finds the names in the source, and says what to add or remove.
 airflow.dag_processing.dagbag: [_importer_registry, _validate_executor_fields]
 airflow.jobs.scheduler_job_runner: [_AIRFLOW_PROCESS_CONTEXT, _get_num_times_stuck_in_queued, _process_executor_events]
+airflow.models.dag: [_dag_display_property_value]
 airflow.models.variable: [_val]
 airflow.providers.smtp.hooks.smtp: [_smtp_client]
 airflow.sdk._shared.observability.metrics.stats: [_factory]
@@ -50,4 +51,5 @@ airflow.serialization.serialized_objects:
   - _is_mapped
   - _operator_extra_links
   - _operator_name
+  - _task_display_name
   - _task_module
