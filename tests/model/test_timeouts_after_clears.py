@@ -140,7 +140,7 @@ def test_the_notice_does_not_credit_an_item_with_the_work_of_another(airflow):
     new_page, old_page = (read_page(run, "review", index) for index in (0, 1))
     assert "You approved a request with different content" in new_page
     assert "You approved it" in old_page
-    assert "Already done" not in new_page + old_page
+    assert "may be repeated" not in new_page + old_page
 
 
 @pytest.mark.parametrize(("amount", "paid"), [(420, []), (399, [399])])

@@ -132,7 +132,7 @@ async def test_bulk_answer_lists_errors_first(api: Api, dag_id: str) -> None:
         (event, name, "admin") for event in ("handoff_answer", "update_hitl_detail") for name in taken
     }
     again = await batch(api, path, page, "Approve", ticked)
-    assert "Approved by admin on" in again.text
+    assert "Approved by you on" in again.text
     other = await api.call(
         "GET", str(result.url.raw_path.decode()).partition(ROOT_PATH)[2], user="bob", cookie=True
     )
