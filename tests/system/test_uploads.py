@@ -136,7 +136,7 @@ def replace_a_photo(airflow, browser, tmp_path):
     log_in(browser, airflow, "admin")
     browser.scripts(run=True)
     browser.open(page_of(run, "review"))
-    wait_for_text(browser, "IMG_0042.png →")
+    wait_for_text(browser, "Replaced: IMG_0042.png")
     keep(browser, "upload-replaced")
     result = handoff(airflow, "approve", f"damage_claim/{run.run_id}/review", "--set", f"photo=@{SCAN}")
     assert result.returncode == 0, result.stderr
