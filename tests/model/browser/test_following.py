@@ -75,6 +75,8 @@ def test_the_release_dag_takes_five_clicks(airflow, run, busy_inbox, site, brows
             inbox.submit("[value=OK]")
     wait_for_text("this continues with “Route”")
     inbox.submit(APPROVE)
+    with site.lock:
+        airflow.advance(run.dag_id)
     browser.until("the branch", lambda: inbox.has("[value=announce]") and browser.run(IS_SETTLED))
     inbox.submit("[value=announce]")
     wait_for_text("This process has finished.")

@@ -70,16 +70,24 @@ class FieldComparison(BaseModel):
 
 
 class Fields(NamedTuple):
-    """The JSON values of a dictionary, as they are and as they are shown. *shown* may lack large ones."""
+    """The JSON values of a dictionary, as they are and as they are shown. *shown* may lack large ones.
+
+    :param has_whole_files: Whether a file is one value. A stored comparison has its parts, in a digest.
+    """
 
     real: Mapping[str, Any]
     shown: Mapping[str, Any]
+    has_whole_files: bool = False
 
     def select_nested(self, key: str) -> Fields | None:
         """Return a field's own fields, if it has any and they are shown."""
         real = self.real.get(key)
         shown = self.shown.get(key)
-        return Fields(real, shown) if isinstance(real, dict) and isinstance(shown, dict) else None
+        if not (isinstance(real, dict) and isinstance(shown, dict)):
+            return None
+        if self.has_whole_files and parse_upload(real):
+            return None
+        return Fields(real, shown, self.has_whole_files)
 
 
 class FieldChange(NamedTuple):
@@ -147,7 +155,8 @@ def list_field_changes(
     old: Mapping[str, Any], new: Mapping[str, Any], schema: Mapping[str, Any], formats: Formats
 ) -> list[FieldChange]:
     """Describe how two masked dictionaries differ."""
-    differences = find_field_differences(Fields(old, old), Fields(new, new), [schema])
+    old_fields, new_fields = (Fields(values, values, has_whole_files=True) for values in (old, new))
+    differences = find_field_differences(old_fields, new_fields, [schema])
     return [format_difference(difference, formats) for difference in differences]
 
 
