@@ -8,6 +8,8 @@ harmless:
   - DagRun.conf:drop-if-falsy
   - (TIRunContext|DeferTask).(\w+_kwargs|xcom_keys_to_clear|arg_bindings):drop-if-falsy
   - (CreateHITLDetailPayload.(body|defaults|params)|(AssetEventResponse|ConnectionResult).extra):drop-if-falsy
+  Airflow uses the current time instead.:
+  - TaskState.end_date:drop
   The value is never empty or 0.:
   - \w+.(key|name|uri|type|dag_id|run_id|task_id|conn_id|conn_type|classpath|next_method):drop-if-falsy
   - \w+.(fileloc|level|options|try_number|subject|limit|timeout):drop-if-falsy
