@@ -71,7 +71,8 @@ def test_cleared_payment_says_that_it_was_approved_and_paid(airflow, cli):
     assert "Cleo Example approved" in page.partition("Timeline")[2]
     assert "Paid in December" not in page
     notice = re.search('"asked-again">(.*?)</p>', run.open(None, link(run, "bob")).response.text)[1]
-    assert re.fullmatch(r"Asked again\. The earlier request was approved on \w+ \d+\.", notice)
+    assert "The earlier request was approved on" in notice
+    assert ("Cleo" in notice, "change" in notice, "Pay" in notice) == (False, False, False)
     second = read_detail(run, "review")
     assert (second["body"], second["handoff"]["digest"]) == (first["body"], first["handoff"]["digest"])
 

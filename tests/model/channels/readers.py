@@ -273,7 +273,8 @@ def _check_checklist(status, story, *, names_voters):
         if len(awaited - {DELEGATE}) > 1 and is_each_needed != (" and " in phrase):
             yield f"whether each of {sorted(awaited)} is required is wrong in {status!r}"
     for verb, approves in (("approved", True), ("rejected", False)):
-        voters = _list_actors(" ".join(re.findall(rf"((?:\w+(?: for \w+)?(?:, | and )?)+) {verb}", status)))
+        votes = re.sub(rf"{verb} for \w+", verb, status)
+        voters = _list_actors(" ".join(re.findall(rf"((?:\w+(?: for \w+)?(?:, | and )?)+) {verb}", votes)))
         if (names_voters or not approves) and voters != story.list_voters(approves=approves):
             yield f"{sorted(story.list_voters(approves=approves))} have {verb}, not {status!r}"
 
