@@ -146,15 +146,14 @@ def store_xcoms(record: RequestRecord, values: Mapping[str, Any]) -> None:
     model: Any = XComModel
     with create_session(scoped=False) as session:
         if HAS_REGIONS:
-            owner = UUID(record.ti_id)
-            for key, value in values.items():
-                model.set_for_attempt(
-                    task_instance_id=owner, key=key, value=value, serialize=False, session=session
-                )
-            return
-        run = {"dag_id": record.dag_id, "run_id": record.run_id}
-        dag_run_id = session.scalar(select(DagRun.id).filter_by(**run))
-        task = {**run, "dag_run_id": dag_run_id, "task_id": record.task_id, "map_index": record.map_index}
+            from airflow.models.xcom import XComModelV2
+
+            model = XComModelV2
+            task: dict[str, Any] = {"task_instance_id": UUID(record.ti_id)}
+        else:
+            run = {"dag_id": record.dag_id, "run_id": record.run_id}
+            dag_run_id = session.scalar(select(DagRun.id).filter_by(**run))
+            task = {**run, "dag_run_id": dag_run_id, "task_id": record.task_id, "map_index": record.map_index}
         replaced = delete(model).filter_by(**task).where(model.key.in_(values))
         session.execute(replaced.execution_options(synchronize_session=False))
         session.add_all(model(**task, key=key, value=value) for key, value in values.items())

@@ -2,6 +2,7 @@
 airflow._shared.module_loading.find_path_from_directory: ["3.1"]
 airflow.dag_processing.dagbag.DagBag: ["3.1"]
 airflow.models.task_state_store.TaskStateStoreModel: ["3.1", "3.2"]
+airflow.models.xcom.XComModelV2: ["3.1", "3.2", "3.3"]
 airflow.observability.metrics.stats_utils: ["3.1"]
 airflow.observability.stats: ["3.1"]
 airflow.sdk.BranchMixIn: ["3.1"]
