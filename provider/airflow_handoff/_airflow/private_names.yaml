@@ -17,7 +17,6 @@ airflow.sdk.definitions._internal.templater: [_render_nested_template_fields]
 airflow.sdk.definitions.dag: [_run_task]
 airflow.sdk.definitions.mappedoperator: [_disallow_kwargs_override, _expand_called, _get_specified_expand_input]
 airflow.sdk.definitions.taskgroup: [_expand_input]
-airflow.sdk.definitions._internal.loop: [LoopTaskGroup]
 airflow.sdk.execution_time.context: [_get_worker_state_store_backend, _unwrap_external_ref, _wrap_external_ref]
 airflow.sdk.execution_time.coordinator: [_created_coordinators, _queue_to_coordinator]
 airflow.sdk.execution_time.supervisor:

@@ -13,6 +13,7 @@ from airflow.sdk.definitions.param import ParamsDict
 from airflow.sdk.definitions.taskgroup import MappedTaskGroup
 from airflow.sdk.definitions.xcom_arg import PlainXComArg
 
+from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.exceptions import InvalidQuestion
 
 if TYPE_CHECKING:
@@ -125,7 +126,11 @@ def is_mapped_group(group: object) -> bool:
 
 def is_loop(group: object) -> bool:
     """Return whether a task group is a loop, which Airflow has since 3.4."""
-    return type(group).__name__ == "LoopTaskGroup"
+    if not HAS_REGIONS:
+        return False
+    from airflow.sdk.definitions._internal.loop import LoopTaskGroup
+
+    return isinstance(group, LoopTaskGroup)
 
 
 def inherits_trigger_rule(task: Any) -> bool:
