@@ -86,7 +86,7 @@ MUTATIONS = {
         "instances = [(name, index) for name in",
         "instances = [(name, 0) for name in",
     ),
-    "only-direct-tasks-skipped": ("all_levels = self.ignore_downstream_trigger_rules", "all_levels = False"),
+    "only-direct-tasks-skipped": ("and self.task.ignore_downstream_trigger_rules", "and False"),
     "chosen-branch-skipped": ("if target.task_id not in followed", "if target.task_id not in chosen[1:]"),
     "summary-needs-one": (">= self._count_needed_approvals(total)", ">= 1"),
 }
@@ -131,7 +131,7 @@ TESTS = {
     ),
     # Permissions and joins
     "history-lists-every-dag": (
-        "if filter_permitted_dags(user, dag_ids, READ_PERMISSION) != dag_ids:",
+        "if reading.filter_listed_dags(user, dag_ids) != dag_ids:",
         "if False:",
         (*_READS, "history"),
     ),

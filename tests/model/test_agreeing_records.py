@@ -13,6 +13,7 @@ from dev.payments import Payments
 from tests.model.audit_downloads import download_decisions
 from tests.model.history_pages import read_list_rows
 from tests.model.reviews import Review
+from tests.model.roles import add_user
 
 from airflow_handoff.decorators import Question
 from airflow_handoff.operators.hitl import ApprovalOperator, EscalationStep
@@ -51,6 +52,10 @@ def test_generated_histories_agree(airflow, seed):
 
     run = Payments(airflow, build)
     expected = []
+    auditor, local, foreign = (f"{name}_{seed}" for name in ("all_dags", "this_dag", "other_dag"))
+    other = Payments(airflow, build)
+    for user, dags in ((auditor, "DAGs"), (local, f"DAG:{run.dag_id}"), (foreign, f"DAG:{other.dag_id}")):
+        add_user(airflow, user, "Auditor", dags=dags)
 
     def answer(task_id, subject):
         option = random.choice(("Approve", "Reject"))
@@ -69,17 +74,23 @@ def test_generated_histories_agree(airflow, seed):
 
     for step in random.sample([answer_twice, time_out, lambda: answer("c", "Gamma?")], 3):
         step()
-        assert compare_channels(run, "admin") == sorted(expected)
+        for user in ("admin", auditor, local):
+            assert compare_channels(run, user) == sorted(expected)
     own_rows, response = download_csv(run, "ada")
     assert {row["who"] for row in own_rows} <= {"ada"}
     assert "my-answers" in response.headers["content-disposition"]
     logged = sorted(decision for decision in expected if decision[0] != "Gamma?")
     for path in (run.path, f"/api/v2/dags/{run.dag_id}")[random.randrange(2) :]:
         assert airflow.call("admin", "DELETE", path).is_success
-        assert compare_channels(run, "admin") == logged
-    assert compare_channels(run, "ada") == []
+        for user in ("admin", auditor, local):
+            assert compare_channels(run, user) == logged
+    for user in ("ada", foreign):
+        assert compare_channels(run, user) == []
     record = f"/handoff/record?dag_id={run.dag_id}&run_id=R&task_id=a"
     assert ["Alpha?" in airflow.call(user, "GET", record).text for user in ("admin", "ada")] == [True, False]
+    run.deploy(build)  # A new Dag with the same ID.
+    assert compare_channels(run, foreign) == []
+    assert {row["who"] for row in download_csv(run, "ada")[0]} <= {"ada"}
 
 
 def delegate(run, user, receiver):
