@@ -120,9 +120,10 @@ CHECKS = (
     ),
     Check(
         "runs-after-rejection",
-        "Keep its default trigger rule, with approve_if instead of a branch around the approval, or set "
-        "fail_on_reject=True or ignore_downstream_trigger_rules=True on the approval. After a later branch, "
-        "use none_failed_min_one_success. Give a report the trigger rule all_done.",
+        "Give it the trigger rule all_success, with approve_if instead of a branch around the approval, or "
+        "set fail_on_reject=True or ignore_downstream_trigger_rules=True on the approval. After a later "
+        "branch, use none_failed_min_one_success. Give a report the trigger rule all_done. If it is meant "
+        'to run as it is, call `ignore_findings(task, "runs-after-rejection")`.',
         check_dag=joins.find_joins_after_rejection,
     ),
     Check(
@@ -216,14 +217,15 @@ def check_dag(dag: CheckedDag) -> list[DagFinding]:
         if check.check_dag:
             findings += check.build_findings(check.check_dag(dag))
     for request in dag.requests:
-        for error in _find_errors(request):
+        for error in find_errors(request):
             message = f"{error.message} The task will fail."
             findings.append(msgspec.structs.replace(error, message=message))
         findings += check_request(request)
     return list(dict.fromkeys(findings))
 
 
-def _find_errors(request: RequestTask) -> Iterator[DagFinding]:
+def find_errors(request: RequestTask) -> Iterator[DagFinding]:
+    """Yield the findings for which a request fails before it asks."""
     for check in CHECKS:
         if check.find_errors:
             yield from check.build_findings(check.find_errors(request))
@@ -242,7 +244,7 @@ def _read_running_request(running_task: Operator) -> RequestTask | None:
 def fail_for_errors(running_task: Operator) -> None:
     """Raise :class:`WiringError` if a request would not hold as its author has meant."""
     request = _read_running_request(running_task)
-    if request and (error := next(_find_errors(request), None)):
+    if request and (error := next(find_errors(request), None)):
         raise WiringError(
             f"{error.message} {error.remedy} If this is intended, silence the finding {error.name!r} with "
             "ignore_findings."

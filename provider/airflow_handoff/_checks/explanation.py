@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._checks.approvers import UNKNOWN, describe_approvers
+from airflow_handoff._checks.checks import find_errors
 from airflow_handoff._checks.code import summarize_code
 from airflow_handoff._checks.prediction import Prediction
 from airflow_handoff._checks.tasks import (
@@ -152,6 +153,8 @@ def _label_timeout(request: RequestTask) -> str:
 
 def _list_notes(prediction: Prediction) -> Iterator[str]:
     request = prediction.request
+    if error := next(find_errors(request), None):
+        yield f"It fails before it asks. The lines above apply once the finding {error.name} is fixed."
     condition = request.arguments.get("approve_if")
     if not arguments.is_literal(condition):
         yield "It does not ask if approve_if is true."

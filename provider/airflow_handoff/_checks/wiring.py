@@ -157,7 +157,7 @@ def find_uncorrected_inputs(request: RequestTask) -> Problems:
         names = abbreviate_names([task.task_id for task in workers], 3)
         yield (
             request.task,
-            f"Nothing reads the result of {request.task_id}, so {names} would get no corrections.",
+            f"Nothing reads the result of {request.task_id}, so {names} would run without its corrections.",
         )
 
 

@@ -56,7 +56,7 @@ def check(tmp_path, monkeypatch):
 @pytest.mark.compat
 def test_the_output_is_that_of_the_guide(check):
     result = check("dags")
-    assert re.sub(" Keep its default .*", " ...", result.stdout) == read_block("text")
+    assert re.sub(" Give it the trigger .*", " ...", result.stdout) == read_block("text")
     assert result.exit_code == 1
 
 
@@ -219,6 +219,7 @@ EXPLANATIONS = [
     (lambda: ask(on_reject="{{ params.mode }}") >> step("pay"), "Reject depends on the run"),
     (lambda: Recording(task_id="ask", subject="Pay?") >> step("pay"), "Reject depends on the run"),
     (lambda: ask(approve_if=True) >> step("pay"), "It never asks"),
+    (lambda: ask(approve_if=step("risk") != "high") >> step("pay"), "It fails before it asks"),
     (lambda: review_each([1]), "It holds back no task. Its function runs before the question"),
     (lambda: each("pay", x=review_each([1, 2])), "Approve runs pay Reject skips pay"),
     (lambda: ask_each(["A", "B"]) >> step("pay"), "Approve depends on the run: pay Reject skips pay"),

@@ -8,7 +8,7 @@ from dev.harness import mock_supervisor
 from tests.unit.guards.dags import ask, graph_of, parsed, step
 
 from airflow_handoff.hitl.guards.forecast import classify_request
-from airflow_handoff.hitl.presentation.next_steps import describe_forecasts
+from airflow_handoff.hitl.presentation.next_steps import Survivors, describe_consequence, describe_forecast
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalSummaryOperator, HITLBranchOperator
 from airflow_handoff.server.services.outlook import predict_run
@@ -49,47 +49,59 @@ def open_request(build, /, **task_states):
     return state, predict_run(graph_of(build), "ask", classify_request(state, "version"), known_states)
 
 
+def read_line(build, /, **task_states):
+    state, prediction = open_request(build, **task_states)
+    names = {name: name for name in graph_of(build).nodes}
+    return describe_consequence(
+        state, prediction.forecasts, prediction.unaffected, prediction.survivors, names
+    )
+
+
+def build_backfill():
+    [ask() >> step("backfill"), step("daily")] >> step("load", "none_failed_min_one_success")
+
+
 @pytest.mark.parametrize(
     ("build", "expected"),
     [
-        (build_approval("abcde"), "Approve continues with `a`, `b`, `c` and 2 more. Reject skips them."),
-        (build_approval("a", fail_on_reject=True), "Approve continues with `a`. Reject fails this task."),
+        (build_approval("abcde"), "If approved, this continues with the next steps. If rejected, it stops."),
+        (
+            build_approval("a", fail_on_reject=True),
+            "If approved, this continues with “a”. If rejected, it stops.",
+        ),
         (build_approval(operator=CustomApproval), ""),
         (
             lambda: ask() >> step("backup") >> step("deploy", "none_failed"),
-            "Approve continues with `backup`. Reject skips it. `deploy` runs either way.",
+            "If approved, this continues with “backup”. Even if rejected, it continues with “deploy”.",
+        ),
+        (
+            build_backfill,
+            "If approved, this continues with “backfill”. Even if rejected, it continues with “load”.",
         ),
         (build_approval(""), ""),
-        (
-            build_summary,
-            "Either answer goes to `sum`, where the answers are counted to decide what runs.",
-        ),
-        (
-            build_failure_handler,
-            "Approve continues with `pay`. Reject fails this task, and continues with `alert`.",
-        ),
-        (build_approval(on_reject="continue"), "Either answer continues with `a` and `b`."),
-        (
-            build_approval(on_reject="branch:b"),
-            "Approve continues with `a`, and skips `b`. Reject continues with `b`, and skips `a`.",
-        ),
-        (
-            build_approval("a", required_approvals=2),
-            "If this is approved, the run continues with `a`. If this is rejected, the run skips it.",
-        ),
-        (
-            build_branch,
-            "“Ship” continues with `ship.pack`, and skips `hold`. "
-            "“Hold” continues with `hold`, and skips `ship.pack`.",
-        ),
+        (build_summary, ""),
+        (build_failure_handler, ""),
+        (build_approval(on_reject="continue"), "Even if rejected, this continues with “a” and “b”."),
+        (build_approval(on_reject="branch:b"), ""),
+        (build_branch, ""),
     ],
 )
-def test_sentences(build, expected):
-    state, prediction = open_request(build)
-    parts = describe_forecasts(
-        state, prediction.forecasts, prediction.unaffected, prediction.survivors, shows_names=True
-    )
-    assert "".join(f"`{part.text}`" if part.is_task else part.text for part in parts) == expected
+def test_line_above_the_buttons(build, expected):
+    assert read_line(build) == expected
+
+
+@pytest.mark.parametrize(
+    ("build", "expected"),
+    [
+        (build_summary, ["Counted by: sum.", "Counted by: sum."]),
+        (build_failure_handler, ["Runs: pay.", "Fails this task. Runs: alert."]),
+        (build_approval(on_reject="branch:b"), ["Runs: a. Skips: b.", "Runs: b. Skips: a."]),
+        (build_branch, ["Runs: ship.pack. Skips: hold.", "Runs: hold. Skips: ship.pack."]),
+    ],
+)
+def test_details_of_each_option(build, expected):
+    _, prediction = open_request(build)
+    assert [describe_forecast(one, Survivors()) for one in prediction.forecasts.values()] == expected
 
 
 @pytest.mark.parametrize(
@@ -129,7 +141,10 @@ def test_task_that_a_rejection_starts_is_not_blocked():
 
 @pytest.mark.parametrize(
     ("task_states", "ending"),
-    [({"choose": "success"}, ", but `pay` still runs."), ({"choose": "skipped"}, ".")],
+    [
+        ({"choose": "success"}, "Even if rejected, it continues with “pay”."),
+        ({"choose": "skipped"}, "If rejected, it stops."),
+    ],
 )
 def test_task_that_runs_around_a_rejection_is_named(task_states, ending):
     def build():
@@ -138,9 +153,4 @@ def test_task_that_runs_around_a_rejection_is_named(task_states, ending):
         ask() >> ApprovalOperator(task_id="cfo", subject="Pay?", fail_on_reject=True) >> pay
         choose >> pay
 
-    state, prediction = open_request(build, **task_states)
-    parts = describe_forecasts(
-        state, prediction.forecasts, prediction.unaffected, prediction.survivors, shows_names=True
-    )
-    text = "".join(f"`{part.text}`" if part.is_task else part.text for part in parts)
-    assert text == f"Approve continues with `cfo`. Reject skips it{ending}"
+    assert read_line(build, **task_states) == f"If approved, this continues with “cfo”. {ending}"

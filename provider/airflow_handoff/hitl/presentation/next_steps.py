@@ -62,15 +62,17 @@ def describe_consequence(
         for verb, task_ids in (("continues", certain), ("may continue", possible))
         if task_ids
     ]
-    if clauses:
-        return f"Even if rejected, this {', and '.join(clauses)}."
-    stops = not rejection.continued and (rejection.fails or set(approval.continued) <= set(rejection.skipped))
-    if not (stops and approval.continued) or approval.is_summarized or state.rounds_left:
-        return ""
-    has_many_steps = step_names is not None and len(approval.continued) > _MAX_NAMED_STEPS
-    steps = "the next steps" if has_many_steps else name_steps(approval.continued)
+    decided = [task_id for task_id in approval.continued if task_id not in (*certain, *possible)]
+    has_many_steps = step_names is not None and len(decided) > _MAX_NAMED_STEPS
     verb = "can continue" if approval.is_conditional else "continues"
-    return f"If approved, this {verb} with {steps}. If rejected, it stops."
+    if_approved = ""
+    if decided and not approval.is_summarized:
+        steps = "the next steps" if has_many_steps else name_steps(decided)
+        if_approved = f"If approved, this {verb} with {steps}. "
+    if clauses:
+        return f"{if_approved}Even if rejected, {'it' if if_approved else 'this'} {', and '.join(clauses)}."
+    stops = not rejection.continued and (rejection.fails or set(approval.continued) <= set(rejection.skipped))
+    return f"{if_approved}If rejected, it stops." if if_approved and stops and not state.rounds_left else ""
 
 
 def describe_forecast(forecast: Forecast, survivors: Survivors) -> str:

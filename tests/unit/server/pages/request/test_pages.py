@@ -484,7 +484,7 @@ async def test_earlier_approvers_see_a_correction_and_vote_again(api: Api, dag_i
     same = await send(
         api, address(dag_id), {**form_of(page), "option": "Approve", "field-0": "200"}, user="alice"
     )
-    assert (same.status_code, "You approved;" in same.text) == (409, True)
+    assert (same.status_code, "You may still change your mind" in same.text) == (409, True)
 
 
 @pytest.mark.asyncio
