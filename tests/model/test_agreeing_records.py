@@ -41,6 +41,14 @@ def compare_channels(run, user):
     return sorted(in_csv)
 
 
+def add_auditors(run, other, seed):
+    """Return an auditor of all Dags, of the run's Dag, and of another one."""
+    scopes = {"all": "DAGs", "local": f"DAG:{run.dag_id}", "foreign": f"DAG:{other.dag_id}"}
+    for name, dags in scopes.items():
+        add_user(run.airflow, f"{name}_{seed}", "Auditor", dags=dags)
+    return [f"{name}_{seed}" for name in scopes]
+
+
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.full) for seed in range(1, 8))])
 def test_generated_histories_agree(airflow, seed):
     random = Random(seed)
@@ -52,10 +60,7 @@ def test_generated_histories_agree(airflow, seed):
 
     run = Payments(airflow, build)
     expected = []
-    auditor, local, foreign = (f"{name}_{seed}" for name in ("all_dags", "this_dag", "other_dag"))
-    other = Payments(airflow, build)
-    for user, dags in ((auditor, "DAGs"), (local, f"DAG:{run.dag_id}"), (foreign, f"DAG:{other.dag_id}")):
-        add_user(airflow, user, "Auditor", dags=dags)
+    auditor, local, foreign = add_auditors(run, Payments(airflow, build), seed)
 
     def answer(task_id, subject):
         option = random.choice(("Approve", "Reject"))
