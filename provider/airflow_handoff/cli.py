@@ -29,7 +29,7 @@ COMMANDS: Mapping[str, tuple[str, str, str]] = {
     "reassign": ("airflow_handoff.client.delegate", "reassign", "Reassign a request to another user."),
     "delegate": ("airflow_handoff.client.delegate", "delegate", "Manage out-of-office delegations."),
     "links": ("airflow_handoff.client.links", "links", "Revoke signed links."),
-    "audit": ("airflow_handoff.client.cli", "audit", "List answers from the audit log."),
+    "audit": ("airflow_handoff.client.cli", "audit", "List decisions from the audit log."),
     "mcp": ("airflow_handoff.client.mcp", "mcp", "Run an MCP server for AI agents."),
     "slack-relay": (
         "airflow_handoff.client.slack_relay",

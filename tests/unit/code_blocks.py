@@ -11,6 +11,7 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = [
     *sorted(ROOT.glob("*.md")),
+    *sorted(ROOT.glob("changelogs/*.md")),
     *(ROOT / name for name in ("benchmarks/README.md", "tests/README.md", "docs/index.md")),
     *sorted(ROOT.glob("docs/[!_]*/*.md")),
 ]
