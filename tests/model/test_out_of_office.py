@@ -100,6 +100,13 @@ def test_delegate_gets_one_email_for_all_pending_requests(airflow):
     assert [run.answer("dan").status_code for run in runs] == [200] * 3
 
 
+def test_a_delegation_that_has_not_begun_is_replaced_whole(airflow):
+    submit(airflow, to="dan", first=day(4), last=day(12))
+    location = submit(airflow, to="dan", first=day(7), last=day(8)).headers["location"]
+    page = airflow.call("ada", "GET", location).text
+    assert ("It replaces the whole one from" in page, "Once it begins" in page) == (True, False)
+
+
 def test_a_running_delegation_lasts_until_its_extension_begins(airflow):
     run = Run(airflow, APPROVAL, response_timeout=None)
     run.advance()

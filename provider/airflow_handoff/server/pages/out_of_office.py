@@ -77,8 +77,16 @@ def _create_delegation(user: BaseUser, form_data: forms.FormData) -> str:
     delegation, reach = delegations.create_delegation(
         user, delegator=None, receiver=users.resolve_username(receiver), until=until, start=start
     )
-    last_days = [format_day(old.until.astimezone(zone).date(), Formats("en")) for old in reach.replaced]
-    sentences = [f"Once it begins, it replaces the one until {day}." for day in last_days]
+
+    def name_day(time: datetime) -> str:
+        return format_day(time.astimezone(zone).date(), Formats("en"))
+
+    sentences = [
+        f"It replaces the whole one from {name_day(old.start)} until {name_day(old.until)}."
+        if old.start
+        else f"Once it begins, it replaces the one until {name_day(old.until)}."
+        for old in reach.replaced
+    ]
     if reach.answerable:
         sentences.append(f"It applies to {format_count_with_noun(len(reach.answerable), 'pending request')}.")
     sentences += reach.limits

@@ -105,7 +105,11 @@ def create_delegation(
     replaced: list[DelegationGrant] = []
 
     def add_delegation(grants: list[DelegationGrant]) -> list[DelegationGrant]:
-        replaced[:] = [grant for grant in grants if _replaces_grant(new_delegation, grant, now)]
+        replaced[:] = [
+            grant.model_copy(update={"start": None}) if grant.is_active(now) else grant
+            for grant in grants
+            if _replaces_grant(new_delegation, grant, now)
+        ]
         return _add_grant(grants, new_delegation, now)
 
     updated_records = _update_delegations(approver, add_delegation, entries.Delegation.model_validate(fields))
@@ -329,7 +333,7 @@ class Reach(NamedTuple):
 
     :param answerable: The attempt IDs of those that the delegate can answer.
     :param limits: One sentence for each reason why the delegate cannot answer others.
-    :param replaced: The delegations that it has replaced, as they were.
+    :param replaced: The delegations that it has replaced, as they were. A running one has no start.
     """
 
     answerable: frozenset[str] = frozenset()
