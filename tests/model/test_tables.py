@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import json
 import os
 import re
@@ -252,13 +251,13 @@ def test_a_missing_file_allows_only_a_rejection(airflow):
     run.replace_xcoms("handoff_file_", {"data": pack_content(b"forged")})
     page = run.open("ada")
     assert ("original" in page.text, "forged" in page.text, len(page.table())) == (True, False, 3)
-    assert f"{hashlib.sha256(large).hexdigest()}) cannot be read" in page.text
+    assert "“large.bin” cannot be opened" in page.text
     assert (run.send("ada").status_code, run.state("review")) == (409, "pending")
     with create_session() as session:
         session.execute(delete(Log).filter_by(dag_id=run.dag_id, event="handoff_file"))
     page = run.open("ada")
     assert "rows of this request cannot be read" in page.text
-    assert "and its table cannot be read. Have the store checked" in page.text
+    assert "and its table cannot be opened" in page.text
     assert (page.can_press("Approve"), run.send("ada").status_code) == (None, 409)
     page.press("Reject")
     assert (run.state("pay"), run.paid) == ("skipped", [])

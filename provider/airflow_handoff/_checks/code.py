@@ -16,6 +16,9 @@ from airflow_handoff._request.policy import list_nested_values
 
 #: The names by which code gets the results of other tasks.
 XCOM_NAMES = frozenset({"get_current_context", "xcom_pull", "XCom", "BaseXCom"})
+_CONSTANT_STEPS = frozenset(
+    {"LOAD_CONST", "LOAD_SMALL_INT", "KW_NAMES", "PRECALL", "PUSH_NULL", "BUILD_LIST", "LIST_EXTEND"}
+)
 _LIBRARY_FOLDERS = ("site-packages", "dist-packages")
 
 
@@ -24,10 +27,13 @@ class CodeSummary(NamedTuple):
 
     :param names: Its names, keywords and strings.
     :param unread_modules: The project's modules that it imports only when it runs.
+    :param pulled: The strings in those calls of ``xcom_pull`` that have only constants.
+        Such a call does not put ``xcom_pull`` into *names*.
     """
 
     names: frozenset[str] = frozenset()
     unread_modules: frozenset[str] = frozenset()
+    pulled: frozenset[str] = frozenset()
 
 
 def summarize_code(values: Iterable[object], owner: type | None = None) -> CodeSummary:
@@ -37,7 +43,7 @@ def summarize_code(values: Iterable[object], owner: type | None = None) -> CodeS
     """
     reader = _CodeReader(owner)
     reader.read_values(values)
-    return CodeSummary(frozenset(reader.names), frozenset(reader.unread_modules))
+    return CodeSummary(frozenset(reader.names), frozenset(reader.unread_modules), frozenset(reader.pulled))
 
 
 @functools.lru_cache(maxsize=1024)
@@ -56,6 +62,7 @@ class _CodeReader:
     def __init__(self, owner: type | None) -> None:
         self.names: set[str] = set()
         self.unread_modules: set[str] = set()
+        self.pulled: set[str] = set()
         #: The attributes of the modules and classes that the code can reach.
         self._namespaces: list[Mapping[str, Any]] = []
         self._visited: dict[int, object] = {}
@@ -109,6 +116,7 @@ class _CodeReader:
         if _is_known_module(function.__globals__.get("__name__", "")):
             return
         own = _summarize_own_code(function.__code__)
+        self.pulled |= own.pulled
         if _is_library_file(function.__code__.co_filename):  # Its other names are not about the task.
             self.names |= own.names & XCOM_NAMES
             return
@@ -126,13 +134,38 @@ def _summarize_own_code(outer_code: CodeType) -> CodeSummary:
     codes = [outer_code]
     names: set[str] = set()
     modules: set[str] = set()
+    pulled: set[str] = set()
     for code in codes:
-        constants = list_nested_values([code.co_names, code.co_consts])
+        code_names = list(code.co_names)
+        if "xcom_pull" in code_names and (arguments := _read_constant_pulls(code)):
+            code_names.remove("xcom_pull")
+            pulled |= arguments
+        constants = list_nested_values([code_names, code.co_consts])
         names.update(constant for constant in constants if isinstance(constant, str))
         codes += [constant for constant in constants if isinstance(constant, CodeType)]
         if not _is_library_file(code.co_filename):
             modules.update(step.argval for step in dis.get_instructions(code) if step.opname == "IMPORT_NAME")
-    return CodeSummary(frozenset(names), frozenset(filter(_may_be_project_module, modules)))
+    return CodeSummary(
+        frozenset(names), frozenset(filter(_may_be_project_module, modules)), frozenset(pulled)
+    )
+
+
+def _read_constant_pulls(code: CodeType) -> set[str]:
+    """Return the strings that the code passes to ``xcom_pull``, or none if any argument is computed."""
+    constants = []
+    is_in_call = False
+    for step in dis.get_instructions(code):
+        if step.opname == "EXTENDED_ARG":
+            continue
+        if not is_in_call:
+            is_in_call = step.argval == "xcom_pull"
+        elif step.opname in ("CALL", "CALL_KW"):
+            is_in_call = False
+        elif step.opname in _CONSTANT_STEPS:
+            constants.append(step.argval)
+        else:
+            return set()
+    return {constant for constant in list_nested_values(constants) if isinstance(constant, str)}
 
 
 def _may_be_project_module(name: str) -> bool:

@@ -197,10 +197,20 @@ def may_read_output(task: Operator, source_id: str, *, ignored_keys: Collection[
     operator_class = effective.get_operator_class(task)
     if task.operator_name == "@task.stub" or operator_class.__module__ in _PROGRAM_MODULES:
         return True  # Its code is in another language.
-    attributes = [*vars(task).values(), *getattr(task, "partial_kwargs", {}).values(), *values]
+    return any(
+        summary.unread_modules
+        or summary.names & code.XCOM_NAMES
+        or (summary.pulled and source_id in summary.names | summary.pulled)
+        for summary in summarize_task_code(task)
+    )
+
+
+def summarize_task_code(task: Operator) -> tuple[code.CodeSummary, code.CodeSummary]:
+    """Read the functions that a task is given, and the methods of its operator."""
+    attributes = [*vars(task).values(), *getattr(task, "partial_kwargs", {}).values(), *list_inputs(task)]
     functions = code.summarize_code(value for value in attributes if callable(value))
-    methods = code.summarize_methods(operator_class, (*_STARTING_METHODS, "poke", "execute_complete"))
-    return any(summary.unread_modules or summary.names & code.XCOM_NAMES for summary in (functions, methods))
+    method_names = (*_STARTING_METHODS, "poke", "execute_complete")
+    return functions, code.summarize_methods(effective.get_operator_class(task), method_names)
 
 
 def is_uncalled_task(value: Any) -> bool:

@@ -191,7 +191,9 @@ def _find_input_ids(task: Operator) -> set[str]:
     values = [value for value in tasks.list_inputs(task, _FUNCTION_ARGUMENTS) if value is not None]
     values = values or tasks.list_inputs(task)
     pulled_ids = (templates.find_pulls(task.dag, value).task_ids for value in values if task.dag)
-    return tasks.find_source_ids(values).union(*pulled_ids)
+    pulled_in_code = (summary.pulled for summary in tasks.summarize_task_code(task))
+    task_ids = task.dag.task_dict.keys() if task.dag else set()
+    return tasks.find_source_ids(values).union(*pulled_ids, *(texts & task_ids for texts in pulled_in_code))
 
 
 def find_ignored_answers(request: RequestTask) -> Problems:

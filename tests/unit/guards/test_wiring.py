@@ -203,7 +203,16 @@ def add_input_beside_a_reader(**arguments):
     pay.override(task_id="book")(result)
 
 
+def add_puller(function, add_reader=False):
+    result = add_review(step("total"))
+    result >> task(task_id="pay")(function)()
+    if add_reader:
+        pay.override(task_id="book")(result)
+
+
 LOST = {
+    "the input is pulled": lambda: add_puller(lambda ti: ti.xcom_pull(task_ids="total")["amount"]),
+    "the input is pulled beside a reader": lambda: add_puller(lambda ti: ti.xcom_pull("total"), True),
     "nothing reads it": add_correction,
     "only the comment is read": lambda: pay(add_review()["comment"]),
     "a task beside it pulls it": lambda: add_correction(
@@ -216,6 +225,7 @@ LOST = {
 }
 
 
+@pytest.mark.compat
 @pytest.mark.parametrize("name", LOST)
 def test_nobody_is_asked_for_a_correction_that_would_be_lost(driver, name):
     outcome = start(driver, LOST[name])
@@ -243,6 +253,8 @@ def test_pending_request_fails_only_if_a_correction_is_lost(driver, value, state
         lambda: add_correction(post_execute=lambda context, result: None),
         lambda: pay(add_review(rows := step("rows"))) >> pay.override(task_id="archive")(rows),
         add_review,
+        lambda: add_puller(lambda ti: (ti.xcom_pull("total"), ti.xcom_pull(task_ids="ask"))),
+        lambda: add_puller(lambda ti: (ti.xcom_pull("total"), ti.xcom_pull(ti.task.upstream_task_ids))),
     ],
     ids=[
         "asset",
@@ -253,6 +265,8 @@ def test_pending_request_fails_only_if_a_correction_is_lost(driver, value, state
         "hook",
         "after a reader",
         "last task",
+        "pulled",
+        "pulled by a computed ID",
     ],
 )
 def test_correction_that_can_be_read_is_released(driver, build):

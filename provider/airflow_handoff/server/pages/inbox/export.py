@@ -18,6 +18,7 @@ from starlette.responses import StreamingResponse
 
 from airflow_handoff import _workbook
 from airflow_handoff._airflow import accounts, apiserver
+from airflow_handoff._store import requesters
 from airflow_handoff._store.audit_log import AnyLogEntry, TaskColumns
 from airflow_handoff._store.history import read_oldest_entry_time
 from airflow_handoff._store.inbox import RequestFilters, load_records
@@ -180,15 +181,16 @@ class _DecisionReader:
         ]
         # The row can have a display name.
         accounts_by_id = accounts.find_accounts({str(user["id"]) for _, user in responses if user})
+        started_by = requesters.read_requesters([record for record, _ in responses]) if responses else {}
         for record, user in responses:
             is_own = bool(user) and str(user["id"]) == str(self._user.get_id())
             if record.dag_id in self._audited_dags or (is_own and record.dag_id in self._restricted_dags):
                 account = accounts_by_id.get(str(user.get("id")))
                 if user:
                     self._unlogged_tasks.append((record.dag_id, record.task_id))
-                yield decisions.build_row_from_record(
-                    record, account.username if account else user.get("name"), self._names
-                )
+                username = account.username if account else user.get("name")
+                requester = started_by.get(record.ti_id, {}).get("username", record.started_by)
+                yield decisions.build_row_from_record(record, username, requester, self._names)
 
     def _authorize_dags(self, dag_ids: set[str]) -> None:
         if new_dags := dag_ids - self._checked_dags:

@@ -40,7 +40,7 @@ from airflow_handoff.server.pages.request.timeline import (
     list_earlier_timeouts,
     sort_by_time,
 )
-from airflow_handoff.server.pages.task_facts import describe_task_result
+from airflow_handoff.server.pages.task_facts import describe_task_result, read_requester_names
 from airflow_handoff.server.services.audit import (
     corrected_cells,
     effects,
@@ -82,8 +82,12 @@ def iter_history_rows(
     origin = urlencode({"history": list_query.encode()})
     outcomes = read_outcomes([closed.stored for closed in closed_requests if closed.stored])
     formats = read_browser_formats(request)
-    for closed in closed_requests:
-        row = _summarize_request(closed, names)
+    rows = [(closed, _summarize_request(closed, names)) for closed in closed_requests]
+    unnamed = [closed.stored for closed, row in rows if closed.stored and not row["requester"]]
+    requester_by_id = {
+        one.record.ti_id: name for one, name in zip(unnamed, read_requester_names(unnamed), strict=True)
+    }
+    for closed, row in rows:
         row["notes"] = list(_iter_notes(closed.recorded, row["status"], names))
         task_key = closed.task_key
         stored_request = closed.stored
@@ -91,9 +95,7 @@ def iter_history_rows(
         if stored_request and stored_request.record.row:
             record = stored_request.record
             row["subject"] = stored_request.record.row.subject
-            row["requester"] = (
-                row["requester"] or names[describe_run_trigger(record.started_by, record.run_type)]
-            )
+            row["requester"] = row["requester"] or names[requester_by_id[record.ti_id]]
             row["url"] = join_query(build_page_url(request, record), origin)
             outcome = outcomes.get(record.ti_id)
             row["result"] = describe_task_result(stored_request, outcome, row["ending"])

@@ -157,7 +157,9 @@ def iter_decision_rows(
         yield entry, row
 
 
-def build_row_from_record(record: RequestRecord, username: str | None, names: DisplayNames) -> dict[str, Any]:
+def build_row_from_record(
+    record: RequestRecord, username: str | None, requester: str | None, names: DisplayNames
+) -> dict[str, Any]:
     """Return the decision of a request that has no entry, as far as its HITL row has it.
 
     :param username: The login of the user who answered, or ``None`` if the defaults did.
@@ -166,7 +168,6 @@ def build_row_from_record(record: RequestRecord, username: str | None, names: Di
     row = record.row
     assert row is not None  # noqa: S101 - the history has found it by its row
     options = list(row.chosen_options)
-    requester = record.started_by
     return {
         "when": row.responded_at,
         **record.task_key._asdict(),
