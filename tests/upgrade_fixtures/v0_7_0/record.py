@@ -12,7 +12,6 @@ import tempfile
 from importlib.metadata import version
 from pathlib import Path
 
-from airflow_handoff.sdk_path import python_sdk_path
 from dev.stack import ROOT, Stack
 from tests.system.languages import run
 from tests.upgrade_fixtures.dump import dump
@@ -51,7 +50,7 @@ def build_bundles(bundles: Path) -> None:
     build = [sys.executable, "-B", "-m", "airflow_handoff.cli", "bundle", "build", programs / "built"]
     run([*build, "-o", bundles / "program"], HERE)
     pack = [sys.executable, "-B", "-m", "airflow_handoff_sdk.pack", programs / "archive"]
-    run([*pack, "-o", bundles / "retries.pyz"], HERE, PYTHONPATH=str(python_sdk_path()))
+    run([*pack, "-o", bundles / "retries.pyz"], HERE, PYTHONPATH=str(ROOT / "sdks/python/src"))
 
 
 def wait_for_question(stack: Stack, dag_id: str, task_id: str, body: str = "") -> None:
