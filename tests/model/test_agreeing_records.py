@@ -82,7 +82,10 @@ def test_generated_histories_agree(airflow, seed):
         for user in ("admin", auditor, local):
             assert compare_channels(run, user) == sorted(expected)
     assert {row["requester"] for row in download_csv(run, "admin")[0]} == {"rita"}
-    assert all("from you" in row for row in read_list_rows(run, user="rita"))
+    assert (
+        ", all requested by <bdi>you"
+        in airflow.call("rita", "GET", f"/handoff/history?dag={run.dag_id}").text
+    )
     own_rows, response = download_csv(run, "ada")
     assert {row["who"] for row in own_rows} <= {"ada"}
     assert "my-answers" in response.headers["content-disposition"]

@@ -10,7 +10,7 @@ from tests.tiers import mark_full
 
 from airflow_handoff.operators.hitl import ApprovalOperator, EscalationStep, Group
 
-OUT_OF_REACH = "cannot get enough approvals, because bob has no active account."
+OUT_OF_REACH = "cannot get enough approvals, because Bob Example cannot answer."
 
 
 def pending(airflow, scenario, *users, **arguments):

@@ -251,4 +251,4 @@ def test_a_delegation_counts_only_what_the_delegate_can_answer(airflow):
     assert result["open_requests"] == 1
     forbidden, no_permission = result["limits"]
     assert "1 pending request for which delegation is not allowed" in forbidden
-    assert "1 pending request in a Dag for which narrow has no permission" in no_permission
+    assert "1 pending request for which the delegate has no permission" in no_permission

@@ -8,7 +8,7 @@ import pytest
 from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import Asset, AssetAlias, TaskGroup, task, task_group
 from dev.payments import Payments, add_step, invoices, pay, review
-from tests.model.test_next_steps import read_effects, read_sentences
+from tests.model.test_next_steps import read_effects
 
 from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.findings import ignore_findings
@@ -124,7 +124,7 @@ def add_short_circuit():
 )
 def test_intended_join_still_runs_after_a_rejection(airflow, build):
     run = Payments(airflow, build)
-    assert "fails" not in read_sentences(run)
+    assert "Fails" not in read_effects(run).get("Reject", "")
     run.answer("ask", "Reject")
     assert (run.state("ask"), run.paid) == ("success", [4200])
 
@@ -168,7 +168,7 @@ def test_rejected_table_is_not_dropped_behind_an_unmapped_step(airflow, option, 
         backups >> add_step("verify") >> pay.expand(value=tables)
 
     run = Payments(airflow, build)
-    assert "Reject fails" in read_sentences(run, "review", 1)
+    assert "Fails" in read_effects(run, "review", 1)["Reject"]
     for index, answer in enumerate(("Approve", option, "Approve")):
         run.answer("review", answer, index=index)
     assert sorted(run.paid) == list(dropped)
@@ -184,7 +184,7 @@ def test_join_with_a_rule_from_default_args_needs_the_approval(airflow, option, 
             approval >> add_step("publish", trigger_rule="all_done")
 
     run = Payments(airflow, build)
-    assert "Reject fails" in read_sentences(run)
+    assert "Fails" in read_effects(run)["Reject"]
     run.answer("ask", option)
     assert (run.paid, run.state("publish")) == (paid, "success" if paid else "skipped")
 

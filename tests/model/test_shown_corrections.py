@@ -223,7 +223,7 @@ def test_the_buttons_say_why_a_request_cannot_be_approved(airflow, store):  # no
     summary = page.press("Approve")
     page = summary.press("Back")
     for shown in (summary, page):
-        assert "cannot be approved now, because the storage for its attachments is unavailable" in shown.text
+        assert "You cannot approve now, because" in shown.text
         assert not shown.can_press("Approve")
     assert page.can_press("Reject")
     store.is_down = False

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from airflow.sdk.exceptions import AirflowRuntimeError
 
+from airflow_handoff._checks import code
 from airflow_handoff._schema.keys import DECISION_KEYS, XCom
 from airflow_handoff.compat import comms
 
@@ -61,7 +62,7 @@ def push_keys(task: Any, context: Context, result: Any, records: Mapping[str, An
         return
     fields = read_fields(result)
     values = {name: value for name, value in records.items() if name not in fields and value is not None}
-    if hasattr(task, "python_callable"):  # The function may have pushed an XCom of that name.
+    if _may_push_xcoms(task):  # The function's own XCom of that name wins.
         for name in values.keys() & DECISION_KEYS:
             if comms.pull_from_database(context["ti"], name) is not None:
                 del values[name]
@@ -71,6 +72,11 @@ def push_keys(task: Any, context: Context, result: Any, records: Mapping[str, An
         from airflow_handoff._airflow import plugin_calls  # Not needed for Dag parsing.
 
         plugin_calls.push_xcoms(context["ti"], values)
+
+
+def _may_push_xcoms(task: Any) -> bool:
+    summary = code.summarize_code([getattr(task, "python_callable", None)])
+    return bool(summary.unread_modules or summary.names & {"xcom_push", *code.XCOM_NAMES})
 
 
 def push_keys_that_airflow_refuses(task: Any, context: Context, result: Any) -> None:
