@@ -64,7 +64,7 @@ def test_join_with_an_inherited_rule_runs_after_an_approval(upgraded):
 def test_question_that_was_asked_again_takes_the_new_answer(upgraded):
     """Ada had approved 420, which became 421."""
     answer(upgraded, "void", "settle", "Reject")
-    assert wait_for_result(upgraded, "void", "settle") == ["Reject", 421]
+    assert wait_for_result(upgraded, "void", "settle") == ["Reject", "421"]
 
 
 def test_user_approves_what_was_rejected_before_a_clear(upgraded):
