@@ -148,7 +148,8 @@ def find_uncorrected_inputs(request: RequestTask) -> Problems:
         if input_ids & _find_input_ids(task):
             takers.append(task)
             continue
-        if _does_work(task):
+        only_asks = tasks.is_request(task) and not task.operator_name.startswith("@")
+        if _does_work(task) and not only_asks:
             workers.append(task)
         unvisited += sorted(task.downstream_task_ids.difference(unvisited))
     for task in takers:

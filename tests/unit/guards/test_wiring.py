@@ -214,6 +214,7 @@ LOST = {
     "the input is pulled": lambda: add_puller(lambda ti: ti.xcom_pull(task_ids="total")["amount"]),
     "the input is pulled beside a reader": lambda: add_puller(lambda ti: ti.xcom_pull("total"), True),
     "nothing reads it": add_correction,
+    "work behind a request": lambda: add_review() >> ask("second") >> pay(),
     "only the comment is read": lambda: pay(add_review()["comment"]),
     "a task beside it pulls it": lambda: add_correction(
         lambda result: task(task_id="beside")(lambda ti: ti.xcom_pull("ask"))()
@@ -253,6 +254,7 @@ def test_pending_request_fails_only_if_a_correction_is_lost(driver, value, state
         lambda: add_correction(post_execute=lambda context, result: None),
         lambda: pay(add_review(rows := step("rows"))) >> pay.override(task_id="archive")(rows),
         add_review,
+        lambda: add_review() >> ask("second"),
         lambda: add_puller(lambda ti: (ti.xcom_pull("total"), ti.xcom_pull(task_ids="ask"))),
         lambda: add_puller(lambda ti: (ti.xcom_pull("total"), ti.xcom_pull(ti.task.upstream_task_ids))),
     ],
@@ -265,6 +267,7 @@ def test_pending_request_fails_only_if_a_correction_is_lost(driver, value, state
         "hook",
         "after a reader",
         "last task",
+        "only a request follows",
         "pulled",
         "pulled by a computed ID",
     ],
