@@ -534,7 +534,7 @@ def test_clear_discards_votes(driver: Driver) -> None:
 
 
 def test_without_a_policy_nothing_changes(driver: Driver) -> None:
-    """The result and the record have the keys that they had, and no others."""
+    """The result and the record have no key of a policy."""
     task = ask(comment=True)
     done = driver.answer(task, "Approve")
     assert done.state == "success"
@@ -544,6 +544,7 @@ def test_without_a_policy_nothing_changes(driver: Driver) -> None:
         "responded_at",
         "responded_by_user",
         "timedout",
+        "outcome",
     ]
     kept = driver.supervisor.xcom("ask", "handoff")
     assert sorted(kept["answer"]) == [

@@ -16,7 +16,7 @@ from fastapi import HTTPException
 from starlette.concurrency import run_in_threadpool
 from starlette.requests import Request
 from starlette.responses import JSONResponse
-from starlette.types import ASGIApp, Receive, Scope, Send
+from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries, keys
@@ -65,17 +65,26 @@ async def guard_state_changes(
                 if reason:
                     await JSONResponse({"detail": reason}, 403)(scope, receive, send)
                     return
-        await app(scope, receive, send)
-    if is_patch and dag_id in KNOWN_DAGS and (marked_run := _MARKED_PATH.search(scope["path"])):
-        await run_in_threadpool(_remove_unused_uploads, guard, dag_id, marked_run[1])
+        has_succeeded = await _run_app(app, scope, receive, send)
+    marked_run = _MARKED_PATH.search(scope["path"])
+    if is_patch and has_succeeded and marked_run and dag_id in KNOWN_DAGS:
+        from airflow_handoff.server.services import unused_uploads
+
+        # A marked task does not run again to close its request.
+        await run_in_threadpool(unused_uploads.remove_unused_uploads, dag_id, marked_run[1])
 
 
-def _remove_unused_uploads(guard: _Guard, dag_id: str, run_id: str) -> None:
-    """A marked task does not run again to close its request."""
-    from airflow_handoff.server.services import unused_uploads
+async def _run_app(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> bool:
+    """Return whether Airflow has accepted the request."""
+    statuses = []
 
-    if guard.user is not None:
-        unused_uploads.remove_unused_uploads(dag_id, run_id)
+    async def note_status(message: Message) -> None:
+        if message["type"] == "http.response.start":
+            statuses.append(message["status"])
+        await send(message)
+
+    await app(scope, receive, note_status)
+    return statuses == [200]
 
 
 async def _marks_success(request: Request) -> bool:
