@@ -32,6 +32,9 @@ RELEASES = {
     "04a54b98": "0.5.0",
 }
 COLUMNS = ("run_id", "task_id", "map_index", "try_number", "event", "owner", "owner_display_name", "extra")
+#: The fields and columns that exports have gained since the recording.
+ADDED = {"summary", "who_name", "for_whom_name", "requester_name"}
+ADDED |= {"In words", "Approver's name", "Requester's name", "Assignee's name"}
 
 
 @pytest.fixture
@@ -80,4 +83,7 @@ def test_entries_of_an_earlier_release_give_the_same_export(airflow, restored, r
         RECORDED.write_text(json.dumps({**recorded, release: found}, sort_keys=True) + "\n")
         pytest.skip("recorded")
     assert found["answers"]
-    assert found == recorded[release]
+    for part, rows in found.items():
+        kept = [{name: value for name, value in row.items() if name not in ADDED} for row in rows]
+        assert kept == recorded[release][part], part
+    assert found.keys() == recorded[release].keys()

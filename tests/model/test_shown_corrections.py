@@ -231,7 +231,7 @@ def test_the_buttons_say_why_a_request_cannot_be_approved(airflow, store):  # no
     assert (page.control("field-0")["value"], bool(page.can_press("Approve"))) == ("Pay half", True)
     store.list_files()[0].unlink()
     page = run.open("ada")
-    assert "cannot be approved, because “scan.jpg” cannot be read" in page.text
+    assert "You cannot approve now, because “scan.jpg” cannot be opened" in page.text
     assert not page.can_press("Approve")
 
 
