@@ -108,7 +108,10 @@ def clear_failed(comparison):
 def clear_with_downstream(comparison):
     """Clear a task or one of its instances with the tasks after it. Sometimes it then fails."""
     choose = comparison.random
-    name, index, _ = choose.choice([one for one in _instances(comparison) if one[2]])
+    started = [one for one in _instances(comparison) if one[2]]
+    if not started:  # An edit has renamed every task.
+        return False
+    name, index, _ = choose.choice(started)
     comparison.world.has_arrived = False
     if comparison.nodes[name].kind == "work" and choose.random() < 0.3:
         comparison.log.append(f"{name} breaks")
