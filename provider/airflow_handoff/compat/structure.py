@@ -140,7 +140,7 @@ def inherits_trigger_rule(task: Any) -> bool:
 
 
 def may_skip_one_path(task: Any) -> bool:
-    """Return whether a task has ``skip_if`` or ``run_if``, or is a short circuit that heeds trigger rules."""
+    """Return whether a task has ``skip_if`` or ``run_if``, or short-circuits only its direct children."""
     given = {**vars(task), **getattr(task, "partial_kwargs", {})}
     hook = given.get("_pre_execute_hook") or given.get("pre_execute")
     if getattr(hook, "__module__", None) == skip_if.__module__:

@@ -134,7 +134,7 @@ class FieldType:
             raise InvalidInput(f"Enter {self.describe_input(formats)}") from None
 
     def describe_input(self, formats: Formats) -> str:
-        """Say what to enter."""
+        """State what to enter."""
         return f"{self.noun}, for example {self.format_example(formats)}"
 
     def are_equal(self, left: Any, right: Any) -> bool:

@@ -1,4 +1,4 @@
-"""Say what happens after a request: in one line for approvers, and option by option for engineers."""
+"""State what happens after a request: in one line for approvers, and option by option for engineers."""
 
 from __future__ import annotations
 

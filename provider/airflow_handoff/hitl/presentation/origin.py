@@ -1,4 +1,4 @@
-"""Say where a request comes from, with only what tells it from similar requests."""
+"""State where a request comes from, with only what tells it from similar requests."""
 
 from __future__ import annotations
 

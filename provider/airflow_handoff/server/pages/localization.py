@@ -104,7 +104,7 @@ def format_deadline(timestamp: datetime, formats: Formats, now: datetime | None 
 
 
 def format_origin(source: RequestRecord | TaskKey, formats: Formats, *, names_item: bool = True) -> str:
-    """Say where a request comes from. Of a deleted one, only the key is known.
+    """State where a request comes from. Of a deleted one, only the key is known.
 
     :param names_item: Whether the reader may see the rendered map index, which can be data.
     """

@@ -109,7 +109,7 @@ class BatchSummary(NamedTuple):
         )
 
     def build_notice(self) -> Notice:
-        """Say how many answers were saved, and why the others were not."""
+        """State how many answers were saved, and why the others were not."""
         sentences = []
         if self.votes:
             sentences.append(f"Others must also answer {self.votes} of them.")
@@ -314,7 +314,7 @@ async def answer_selected_requests(
 def _explain_failure(
     error: HandoffError, request: StoredRequest | None, user: BaseUser, formats: Formats
 ) -> str:
-    """Say why an answer was not saved, or what a colleague has decided and when. Blocks on the database."""
+    """State why an answer was not saved, or what a colleague has decided and when. Blocks on the database."""
     names = DisplayNames(user)
     record = records.read_attempt(request.record.ti_id) if request else None
     is_answered = isinstance(error, ApiError) and error.code == "answered"

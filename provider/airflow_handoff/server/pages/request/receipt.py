@@ -102,7 +102,7 @@ def _describe_action(request: StoredRequest, options: Sequence[str], *, is_final
 def _describe_remainder(
     request: StoredRequest, description: Description, user: BaseUser | SignedUser, names: DisplayNames
 ) -> str:
-    """Say whether the user is done."""
+    """State whether the user is done."""
     status = description.describe_waiting(names.format_name)
     waiting = f"{status.text.removesuffix('.')}." if status.kind == "pending" else ""
     if is_being_checked(request, user):
