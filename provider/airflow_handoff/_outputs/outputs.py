@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any
 
 from airflow.sdk.exceptions import AirflowRuntimeError
 
-from airflow_handoff._checks import code
 from airflow_handoff._schema.keys import DECISION_KEYS, XCom
 from airflow_handoff.compat import comms
 
@@ -75,6 +74,8 @@ def push_keys(task: Any, context: Context, result: Any, records: Mapping[str, An
 
 
 def _may_push_xcoms(task: Any) -> bool:
+    from airflow_handoff._checks import code  # Not needed for Dag parsing.
+
     summary = code.summarize_code([getattr(task, "python_callable", None)])
     return bool(summary.unread_modules or summary.names & {"xcom_push", *code.XCOM_NAMES})
 
