@@ -307,13 +307,13 @@ def render_outputs() -> dict[Path, str]:
         },
         "reference/findings.md": {"findings": render_findings()},
         "reference/answers.md": {"intake": render_intake_table()},
-        "reference/operators.md": {"operators": render_operators_table()},
+        "reference/arguments.md": {"operators": render_operators_table(), "arguments": render_policy_table()},
         "language-sdks/compatibility-matrix.md": {
             "operations": render_operations_table(),
             "dimensions": render_dimensions_table(),
         },
         "language-sdks/conformance.md": {"probe": f"{probe.DESCRIPTION}\n"},
-        "reference/native-dags.md": {"options": render_options_table()},
+        "reference/coordinators.md": {"options": render_options_table()},
         "operations/airflow-changes.md": {
             "shared": render_patches_table("shared"),
             "patches": render_patches_table("handoff"),
@@ -322,7 +322,6 @@ def render_outputs() -> dict[Path, str]:
         "contributing/architecture.md": {"patches": render_patches_table("internal")},
         "reference/benchmarks.md": {"results": render_benchmarks("render_headlines")},
         "reference/messages.md": {"index": render_message_index(), "messages": render_message_sections()},
-        "reference/policy.md": {"arguments": render_policy_table()},
         "reference/rest-api.md": {"routes": render_routes_table()},
         "reference/settings.md": {"settings": render_settings_table()},
     }

@@ -1,6 +1,6 @@
 //# airflowMetadata=YWlyZmxvd19idW5kbGVfbWV0YWRhdGFfdmVyc2lvbjogIjEuMCIKc2RrOgogIGxhbmd1YWdlOiBub2RlCiAgdmVyc2lvbjogIjAiCiAgc3VwZXJ2aXNvcl9zY2hlbWFfdmVyc2lvbjogIjIwMjYtMDYtMTYiCnNvdXJjZTogcmVjZWlwdC5tanMKZGFnczoKICBleHBlbnNlX3JlY2VpcHQ6CiAgICB0YXNrczogW3JlY2VpcHQsIGNvcHldCg==
 // Generates the receipt for an approved expense. It implements the wire protocol directly to avoid dependencies.
-// Use an SDK in a real project; see docs/language-sdks/coordinators.md.
+// Use an SDK in a real project; see docs/language-sdks/running.md.
 import { createConnection } from "node:net";
 
 const address = (name) => {

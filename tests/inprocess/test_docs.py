@@ -180,7 +180,7 @@ def test_documented_dags_run(human: Human, tmp_path: Path) -> None:
     human.will("settle", "Approve")
     human.will("settle", "Reject")
     values = []
-    for number, text in enumerate(dags_of("hitl/decorators.md")):
+    for number, text in enumerate(dags_of("hitl/approve-a-result.md")):
         path = tmp_path / f"flow_{number}.py"
         path.write_text(text)
         done = human.run(path)
@@ -227,7 +227,7 @@ def test_automatic_approval_example(human, tmp_path):
 def test_llm_review_example(human: Human, tmp_path: Path) -> None:
     """The edited draft is sent."""
     pytest.importorskip("pydantic_ai")
-    (path := tmp_path / "reply.py").write_text(dags_of("hitl/request-changes.md")[0])
+    (path := tmp_path / "reply.py").write_text(dags_of("hitl/drafts.md")[0])
     human.will("reply", "Approve", by="ada", form={"value": "Refunded."})
     human.will("reply", "Approve", by="bob")
     assert human.run(path).xcom("send") == "Refunded."

@@ -1,4 +1,4 @@
-"""Users with the roles of ``docs/operations/fab-roles.md``."""
+"""Users with the roles of ``docs/operations/accounts.md``."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from airflow.providers.fab.auth_manager.models import Action, Permission, Resour
 from airflow.utils.session import create_session
 from sqlalchemy import select
 
-DOCS = (Path(__file__).parents[2] / "docs" / "operations" / "fab-roles.md").read_text()
+DOCS = (Path(__file__).parents[2] / "docs" / "operations" / "accounts.md").read_text()
 
 
 def add_user(airflow, name, documented_role, dags="DAGs", without=None):

@@ -1,4 +1,4 @@
-"""The roles of ``docs/operations/fab-roles.md`` can do their job, and only what that page says."""
+"""The roles of ``docs/operations/accounts.md`` can do their job, and only what that page says."""
 
 from __future__ import annotations
 

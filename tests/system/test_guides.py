@@ -90,7 +90,7 @@ def test_typescript_guide(tmp_path: Path) -> None:
         (tools / name).write_text(f'#!/bin/sh\nexec "{NODE}" "{script}" "$@"\n')
         (tools / name).chmod(0o755)
     (tmp_path / "main.ts").write_text(blocks(page, "typescript")[1])
-    (dags / "numbers_dag.py").write_text(blocks("language-sdks/coordinators.md", "python")[0])
+    (dags / "numbers_dag.py").write_text(blocks("language-sdks/running.md", "python")[0])
     shell(blocks(page, "shell")[1], tmp_path, tools)
     config = configparser.ConfigParser()
     config.read_string(blocks(page, "ini")[0].replace("/opt/airflow/node", str(tmp_path / "bundles")))

@@ -56,7 +56,7 @@ def test_parent_waits_for_the_shared_dag(site, option, state):
 def test_agent_asks_with_the_documented_role(site, tmp_path):
     """The role is created with the manual's commands, and limited to one Dag."""
     site.wait_dag("agent_action")
-    page = (ROOT / "docs/operations/fab-roles.md").read_text()
+    page = (ROOT / "docs/operations/accounts.md").read_text()
     for command in re.findall(r"^airflow (roles \S+ Requester.*)", page, re.MULTILINE):
         site.airflow(*shlex.split(command.replace("DAGs", "DAG:agent_action")))
     password = site.passwords["agent"] = site.passwords["ada"]

@@ -103,7 +103,7 @@ def describe_outdated_copy(language: str, version: str, program: Program) -> str
     problem = f"Warning: the program has version {version} of the SDK, but Handoff has {current}"
     folder = program.find_sdk_folder()
     if folder is None:
-        return f"{problem}; depend on a later commit, as in docs/language-sdks/installing-sdks.md"
+        return f"{problem}; depend on a later commit, as in docs/language-sdks/bundles.md"
     path = shlex.quote(os.path.relpath(folder))
     if (folder / "capabilities.yaml").exists():  # A copy has no such file.
         return f"{problem}; update the checkout that contains {path}"

@@ -177,7 +177,7 @@ def _build_error_cases() -> Cases:
     }
     case = {
         "why": "A log record that quotes an error message has it unchanged. It is not a format string.",
-        "spec": "reference/wire-protocol.md#logs",
+        "spec": "reference/protocol.md#logs",
         "proves": "task-logging",
         "tier": "MAY",
         "optional": True,
@@ -241,7 +241,7 @@ def _build_instance_cases() -> Cases:
 
 
 def _build_native_dag_cases() -> Cases:
-    common_fields = {"spec": "reference/native-dags.md#parsing-protocol", "since": "2026-10-30"}
+    common_fields = {"spec": "reference/protocol.md#parsing-protocol", "since": "2026-10-30"}
     for name, limit in {"zero": 0, "large": 256}.items():
         case = {
             "why": "A param has the value from the run's conf. Its default does not replace 0.",

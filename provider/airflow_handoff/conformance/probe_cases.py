@@ -160,7 +160,7 @@ def _build_log_cases() -> Cases:
         record = {"event": {"$sent": message}, "who": {"$sent": text}, "rows": {"$sent": number}}
         case = {
             "why": "A log record has its message and fields unchanged. The message is not a format string.",
-            "spec": "reference/wire-protocol.md#logs",
+            "spec": "reference/protocol.md#logs",
             "proves": "task-logging",
             "tier": "SHOULD",
             "instruction": {"do": "log", "message": message, "who": text, "rows": number},

@@ -19,7 +19,7 @@ from airflow_handoff.capabilities.evidence import evidence_text, parse_evidence
 from airflow_handoff.cli import handoff
 
 ROOT = Path(__file__).resolve().parents[3]
-PAGE = (ROOT / "docs" / "language-sdks/capability-manifests.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "docs" / "reference/manifests.md").read_text(encoding="utf-8")
 PAGE += (ROOT / "docs" / "reference/manifests.md").read_text(encoding="utf-8")
 BLOCKS = re.findall(r"^```(\w+)\n(.*?)^```$", PAGE, re.MULTILINE | re.DOTALL)
 

@@ -38,9 +38,9 @@ def test_python_example_approves_every_request() -> None:
         httpx.Response(200, json={"status": "Completed", "result": {"post": 120}}),
     )
     server.script("POST", f"{path}/approve/manager_approval", httpx.Response(200, json={}))
-    code = block("reference/python-client.md", "python")
+    code = block("reference/rest-api.md", "python")
     names: dict[str, object] = {}
-    exec(compile(code, "docs/reference/python-client.md", "exec"), names)
+    exec(compile(code, "docs/reference/rest-api.md", "exec"), names)
     client = HandoffClient("http://airflow.test", "t", transport=httpx.MockTransport(server))
     assert names["pay"](client, 120)["result"] == {"post": 120}  # type: ignore[operator]
     assert server.bodies == [

@@ -19,7 +19,7 @@ from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_TERMINATION_RE
 pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on")
 
 DOCS = Path(__file__).parents[3] / "docs"
-TEXT = (DOCS / "language-sdks/coordinators.md").read_text()
+TEXT = (DOCS / "language-sdks/running.md").read_text()
 PYTHON = re.findall(
     r"^```python\n(.*?)^```",
     TEXT + (DOCS / "language-sdks/custom-coordinators.md").read_text(),

@@ -21,7 +21,7 @@ pytestmark = [
 ]
 
 ROOT = Path(__file__).resolve().parents[3]
-PAGE = (ROOT / "docs" / "language-sdks" / "installing-sdks.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "docs" / "language-sdks" / "bundles.md").read_text(encoding="utf-8")
 #: For each language: a file of the SDK, the declaration of a constant, and a command that prints it.
 PROBES = {
     "go": ("tasks.go", 'const Probe = "{}"', "go run ."),

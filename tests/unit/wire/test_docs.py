@@ -9,14 +9,14 @@ from tests.unit.wire.vectors import VECTORS, read
 
 from airflow_handoff.wire.states import SUPERVISOR_TABLE, TASK_TABLE
 
-PAGE = (Path(__file__).parents[3] / "docs" / "reference/wire-protocol.md").read_text()
+PAGE = (Path(__file__).parents[3] / "docs" / "reference/protocol.md").read_text()
 
 
 def test_documented_examples() -> None:
     """The code blocks run in order and share state."""
     names = {"startup_details": read(VECTORS / "StartupDetails.json")[0].decoded[1]}
     for block in re.findall(r"^```python\n(.*?)^```", PAGE, re.M | re.S):
-        exec(compile(block, "reference/wire-protocol.md", "exec"), names)
+        exec(compile(block, "reference/protocol.md", "exec"), names)
 
 
 def test_documented_transitions_match_code() -> None:

@@ -1,5 +1,5 @@
 why: The program exits if the supervisor disconnects during a request.
-spec: reference/wire-protocol.md#the-session
+spec: reference/protocol.md#the-session
 proves: mixed-lang-stub-target
 negative: true
 task: xcom_roundtrip

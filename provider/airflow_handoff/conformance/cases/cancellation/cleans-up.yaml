@@ -1,5 +1,5 @@
 why: After SIGTERM the function can clean up, and its partial result is not reported as a success.
-spec: reference/wire-protocol.md#the-session
+spec: reference/protocol.md#the-session
 proves: mixed-lang-stub-target
 tier: MAY
 optional: true

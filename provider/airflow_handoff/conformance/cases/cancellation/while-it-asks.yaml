@@ -1,5 +1,5 @@
 why: SIGTERM stops the program within seconds while it is waiting for a reply, as when the task is marked as failed.
-spec: reference/wire-protocol.md#the-session
+spec: reference/protocol.md#the-session
 proves: mixed-lang-stub-target
 negative: true
 task: variable_get

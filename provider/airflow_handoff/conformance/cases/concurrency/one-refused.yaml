@@ -1,5 +1,5 @@
 why: If one of four concurrent requests fails, the task fails instead of hanging.
-spec: reference/wire-protocol.md#frames
+spec: reference/protocol.md#frames
 proves: mixed-lang-stub-target
 negative: true
 tier: MAY

@@ -1,5 +1,5 @@
 why: Replies reach the right threads even if the first of four is delayed.
-spec: reference/wire-protocol.md#frames
+spec: reference/protocol.md#frames
 proves: mixed-lang-stub-target
 tier: MAY
 optional: true

@@ -1,5 +1,5 @@
 why: Four threads send requests concurrently, and each receives its own reply.
-spec: reference/wire-protocol.md#frames
+spec: reference/protocol.md#frames
 proves: mixed-lang-stub-target
 tier: MAY
 optional: true

@@ -1,5 +1,5 @@
 why: A branching task is serialized with `_can_skip_downstream`. Otherwise the scheduler ignores its decision after a clear.
-spec: reference/native-dags.md#parsing-protocol
+spec: reference/protocol.md#parsing-protocol
 proves: branching
 since: '2026-10-30'
 kind: dags

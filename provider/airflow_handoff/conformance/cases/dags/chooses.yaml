@@ -1,5 +1,5 @@
 why: A branch skips only the tasks that it did not choose.
-spec: reference/native-dags.md#parsing-protocol
+spec: reference/protocol.md#parsing-protocol
 proves: branching
 since: '2026-10-30'
 task: choose

@@ -1,5 +1,5 @@
 why: The Dag declares its params, so that the trigger form shows them.
-spec: reference/native-dags.md#parsing-protocol
+spec: reference/protocol.md#parsing-protocol
 proves: dag-params
 since: '2026-10-30'
 kind: dags

@@ -1,5 +1,5 @@
 why: The program returns its native Dags, each with its location in the Dag bundle.
-spec: reference/native-dags.md#parsing-protocol
+spec: reference/protocol.md#parsing-protocol
 proves: native-dag-authoring
 since: '2026-10-30'
 kind: dags

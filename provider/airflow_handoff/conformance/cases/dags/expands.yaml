@@ -1,5 +1,5 @@
 why: Mapped tasks are serialized so that Airflow creates an instance for each item or combination of items.
-spec: reference/native-dags.md#parsing-protocol
+spec: reference/protocol.md#parsing-protocol
 proves: dynamic-task-mapping
 since: '2026-10-30'
 kind: dags

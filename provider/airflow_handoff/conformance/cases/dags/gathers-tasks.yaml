@@ -1,5 +1,5 @@
 why: Task groups are serialized with their tasks.
-spec: reference/native-dags.md#parsing-protocol
+spec: reference/protocol.md#parsing-protocol
 proves: task-group
 since: '2026-10-30'
 kind: dags

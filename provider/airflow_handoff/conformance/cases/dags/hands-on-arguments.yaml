@@ -1,5 +1,5 @@
 why: The arguments of a call are in the serialized Dag, in order, so that Airflow passes them. The SDK chooses their names.
-spec: reference/native-dags.md#parsing-protocol
+spec: reference/protocol.md#parsing-protocol
 proves: taskflow-dependencies
 since: '2026-10-30'
 kind: dags

@@ -1,5 +1,5 @@
 why: Airflow cannot load a task group that lacks one of these fields, even if its value is empty or null.
-spec: reference/native-dags.md#parsing-protocol
+spec: reference/protocol.md#parsing-protocol
 proves: task-group
 since: '2026-10-30'
 kind: dags

@@ -1,5 +1,5 @@
 why: Outlets are serialized, so that the UI shows which task updates an asset.
-spec: reference/native-dags.md#parsing-protocol
+spec: reference/protocol.md#parsing-protocol
 proves: asset-inlets-outlets
 since: '2026-10-30'
 kind: dags

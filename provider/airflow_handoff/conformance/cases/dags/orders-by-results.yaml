@@ -1,5 +1,5 @@
 why: Passing a task's result as an argument creates a dependency on that task.
-spec: reference/native-dags.md#parsing-protocol
+spec: reference/protocol.md#parsing-protocol
 proves: taskflow-dependencies
 since: '2026-10-30'
 kind: dags

@@ -1,5 +1,5 @@
 why: A run without a conf uses the default values of the params.
-spec: reference/native-dags.md#parsing-protocol
+spec: reference/protocol.md#parsing-protocol
 proves: dag-params
 since: '2026-10-30'
 task: extract

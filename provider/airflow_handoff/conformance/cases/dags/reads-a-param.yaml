@@ -1,5 +1,5 @@
 why: The conf of a run overrides the default value of a param.
-spec: reference/native-dags.md#parsing-protocol
+spec: reference/protocol.md#parsing-protocol
 proves: dag-params
 since: '2026-10-30'
 task: extract

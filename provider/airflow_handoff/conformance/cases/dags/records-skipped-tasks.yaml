@@ -1,5 +1,5 @@
 why: A branch or rejection is recorded. Otherwise a skipped task runs when it is cleared.
-spec: reference/native-dags.md#parsing-protocol
+spec: reference/protocol.md#parsing-protocol
 proves: branching
 since: '2026-10-30'
 task: choose

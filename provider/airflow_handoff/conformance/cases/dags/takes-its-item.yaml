@@ -1,5 +1,5 @@
 why: Each instance of a mapped task receives its own item.
-spec: reference/native-dags.md#parsing-protocol
+spec: reference/protocol.md#parsing-protocol
 proves: dynamic-task-mapping
 since: '2026-10-30'
 task: scale

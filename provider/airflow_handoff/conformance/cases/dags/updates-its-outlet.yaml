@@ -1,5 +1,5 @@
 why: A successful task creates an event for each of its outlets.
-spec: reference/native-dags.md#parsing-protocol
+spec: reference/protocol.md#parsing-protocol
 proves: asset-inlets-outlets
 since: '2026-10-30'
 task: end.close

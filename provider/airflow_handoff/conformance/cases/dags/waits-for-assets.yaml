@@ -1,5 +1,5 @@
 why: A Dag can be scheduled on asset updates.
-spec: reference/native-dags.md#parsing-protocol
+spec: reference/protocol.md#parsing-protocol
 proves: asset-scheduling
 since: '2026-10-30'
 kind: dags

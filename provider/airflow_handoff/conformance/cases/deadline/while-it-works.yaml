@@ -1,5 +1,5 @@
 why: SIGTERM stops a busy program within seconds, as when the task times out.
-spec: reference/wire-protocol.md#the-session
+spec: reference/protocol.md#the-session
 proves: mixed-lang-stub-target
 negative: true
 task: sleep

@@ -1,5 +1,5 @@
 why: If the supervisor dies during a request, the program exits with an error instead of hanging.
-spec: reference/wire-protocol.md#frames
+spec: reference/protocol.md#frames
 proves: mixed-lang-stub-target
 negative: true
 task: variable_get

@@ -1,5 +1,5 @@
 why: All replies, including empty ones, can arrive one byte at a time.
-spec: reference/wire-protocol.md#frames
+spec: reference/protocol.md#frames
 proves: mixed-lang-stub-target
 task: xcom_roundtrip
 has:

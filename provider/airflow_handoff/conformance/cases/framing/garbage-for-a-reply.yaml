@@ -1,5 +1,5 @@
 why: A reply that is not valid MessagePack makes the program exit with an error.
-spec: reference/wire-protocol.md#frames
+spec: reference/protocol.md#frames
 proves: mixed-lang-stub-target
 negative: true
 task: variable_get

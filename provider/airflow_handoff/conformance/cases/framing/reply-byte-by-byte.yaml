@@ -1,5 +1,5 @@
 why: TCP can split a frame anywhere, so one read does not always return a complete frame.
-spec: reference/wire-protocol.md#frames
+spec: reference/protocol.md#frames
 proves: mixed-lang-stub-target
 task: variable_get
 has:

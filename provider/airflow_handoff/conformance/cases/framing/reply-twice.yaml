@@ -1,5 +1,5 @@
 why: Replies are matched to requests by ID, so a duplicate reply is ignored.
-spec: reference/wire-protocol.md#frames
+spec: reference/protocol.md#frames
 proves: mixed-lang-stub-target
 task: variable_two
 has:

@@ -1,5 +1,5 @@
 why: The task waits for a reply that takes a second.
-spec: reference/wire-protocol.md#frames
+spec: reference/protocol.md#frames
 proves: mixed-lang-stub-target
 task: variable_get
 has:

@@ -1,5 +1,5 @@
 why: An unsolicited reply is not mistaken for the reply to the next request.
-spec: reference/wire-protocol.md#frames
+spec: reference/protocol.md#frames
 proves: mixed-lang-stub-target
 task: variable_get
 has:

@@ -1,5 +1,5 @@
 why: Unknown fields in replies are ignored, because newer Airflow versions add fields.
-spec: reference/wire-protocol.md#frames
+spec: reference/protocol.md#frames
 proves: mixed-lang-stub-target
 task: xcom_roundtrip
 has:

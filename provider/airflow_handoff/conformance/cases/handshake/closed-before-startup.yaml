@@ -1,5 +1,5 @@
 why: If the supervisor dies before the startup message, the program exits instead of hanging.
-spec: reference/wire-protocol.md#frames
+spec: reference/protocol.md#frames
 proves: mixed-lang-stub-target
 negative: true
 task: succeed

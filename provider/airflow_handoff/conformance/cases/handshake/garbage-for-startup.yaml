@@ -1,5 +1,5 @@
 why: A startup message that is not valid MessagePack results in a non-zero exit code.
-spec: reference/wire-protocol.md#frames
+spec: reference/protocol.md#frames
 proves: mixed-lang-stub-target
 negative: true
 task: succeed

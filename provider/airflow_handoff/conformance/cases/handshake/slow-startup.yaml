@@ -1,5 +1,5 @@
 why: The startup message can arrive half a second after both sockets are connected.
-spec: reference/wire-protocol.md#frames
+spec: reference/protocol.md#frames
 proves: mixed-lang-stub-target
 task: identity
 misbehave:

@@ -1,5 +1,5 @@
 why: TCP can split the first frame anywhere, including in its length prefix.
-spec: reference/wire-protocol.md#frames
+spec: reference/protocol.md#frames
 proves: mixed-lang-stub-target
 task: identity
 misbehave:

@@ -1,5 +1,5 @@
 why: A list can have 100,000 items, which requires a 32-bit length.
-spec: reference/wire-protocol.md#frames
+spec: reference/protocol.md#frames
 proves: xcom-read-write
 task: xcom_roundtrip
 has:

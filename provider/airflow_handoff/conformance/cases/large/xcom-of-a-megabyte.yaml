@@ -1,5 +1,5 @@
 why: An XCom of one megabyte is transferred over many reads and writes.
-spec: reference/wire-protocol.md#frames
+spec: reference/protocol.md#frames
 proves: xcom-read-write
 task: xcom_roundtrip
 has:

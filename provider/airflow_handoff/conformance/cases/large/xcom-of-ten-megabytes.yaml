@@ -1,5 +1,5 @@
 why: An XCom of ten megabytes is not truncated.
-spec: reference/wire-protocol.md#frames
+spec: reference/protocol.md#frames
 proves: xcom-read-write
 task: xcom_roundtrip
 has:

@@ -1,5 +1,5 @@
 why: Log messages can contain any Unicode text, encoded as UTF-8.
-spec: reference/wire-protocol.md#logs
+spec: reference/protocol.md#logs
 proves: task-logging
 task: log_text
 expect:

@@ -1,5 +1,5 @@
 why: The SDK does not send records below Airflow's log level.
-spec: reference/wire-protocol.md#logs
+spec: reference/protocol.md#logs
 proves: task-logging
 negative: true
 task: log_levels

@@ -1,5 +1,5 @@
 why: All records are sent if the log level is debug.
-spec: reference/wire-protocol.md#logs
+spec: reference/protocol.md#logs
 proves: task-logging
 task: log_levels
 env:

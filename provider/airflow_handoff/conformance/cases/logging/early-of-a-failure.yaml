@@ -1,5 +1,5 @@
 why: Records from before the connection are delivered even if the task fails.
-spec: reference/wire-protocol.md#logs
+spec: reference/protocol.md#logs
 proves: task-logging
 task: fail
 expect:

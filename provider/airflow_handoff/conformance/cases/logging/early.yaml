@@ -1,5 +1,5 @@
 why: Records from before the connection are buffered and delivered first.
-spec: reference/wire-protocol.md#logs
+spec: reference/protocol.md#logs
 proves: task-logging
 task: log_fields
 expect:

@@ -1,5 +1,5 @@
 why: The task log contains the reason for a failure.
-spec: reference/wire-protocol.md#logs
+spec: reference/protocol.md#logs
 proves: task-logging
 tier: SHOULD
 negative: true

@@ -1,5 +1,5 @@
 why: Structured fields are sent as fields, not as part of the message.
-spec: reference/wire-protocol.md#logs
+spec: reference/protocol.md#logs
 proves: task-logging
 task: log_fields
 expect:

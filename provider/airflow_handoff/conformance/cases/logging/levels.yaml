@@ -1,5 +1,5 @@
 why: Records at info and above are sent with the name of their level.
-spec: reference/wire-protocol.md#logs
+spec: reference/protocol.md#logs
 proves: task-logging
 task: log_levels
 env:

@@ -1,5 +1,5 @@
 why: A record of 200,000 characters is not truncated.
-spec: reference/wire-protocol.md#logs
+spec: reference/protocol.md#logs
 proves: task-logging
 task: log_long
 expect:

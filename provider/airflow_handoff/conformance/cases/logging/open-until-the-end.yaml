@@ -1,5 +1,5 @@
 why: The log socket stays open until the terminal message is acknowledged, so that late records are not lost.
-spec: reference/wire-protocol.md#logs
+spec: reference/protocol.md#logs
 proves: task-logging
 task: log_fields
 misbehave:

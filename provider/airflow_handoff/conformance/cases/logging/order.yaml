@@ -1,5 +1,5 @@
 why: Five hundred records arrive in order, and none is lost at exit.
-spec: reference/wire-protocol.md#logs
+spec: reference/protocol.md#logs
 proves: task-logging
 task: log_order
 expect:

@@ -1,5 +1,5 @@
 why: Standard output and standard error appear in the task log.
-spec: reference/wire-protocol.md#logs
+spec: reference/protocol.md#logs
 proves: task-logging
 task: log_output
 expect:

@@ -1,5 +1,5 @@
 why: Each record has a timestamp, because the supervisor may read it later.
-spec: reference/wire-protocol.md#logs
+spec: reference/protocol.md#logs
 proves: task-logging
 task: log_fields
 expect:

@@ -1,5 +1,5 @@
 why: A multi-line message is a single record.
-spec: reference/wire-protocol.md#logs
+spec: reference/protocol.md#logs
 proves: task-logging
 task: log_text
 expect:

@@ -1,5 +1,5 @@
 why: A logger can have its own level.
-spec: reference/wire-protocol.md#logs
+spec: reference/protocol.md#logs
 proves: task-logging
 task: log_levels
 env:

@@ -1,5 +1,5 @@
 why: Logger levels are separated by commas or spaces, and can be lower than the global level.
-spec: reference/wire-protocol.md#logs
+spec: reference/protocol.md#logs
 proves: task-logging
 task: log_levels
 env:
