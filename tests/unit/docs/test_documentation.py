@@ -158,3 +158,10 @@ def test_index_lists_every_page():
     entries = [line for tree in trees for line in tree.splitlines() if line and line[0] != ":"]
     listed = [page for entry in entries for page in docs.glob(f"{entry}.md")]
     assert sorted(listed) == sorted(docs.glob("[!_]*/*.md"))
+
+
+def test_index_links_to_every_page():
+    """GitHub renders no table of contents. The page of a new language is not linked automatically."""
+    docs = ROOT / "docs"
+    linked = {docs / target for target in re.findall(r"\]\(([^)#]+)\)", (docs / "index.md").read_text())}
+    assert [page for page in set(docs.glob("[!_]*/*.md")) - linked if not page.match("sdk-*")] == []
