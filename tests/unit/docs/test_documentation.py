@@ -45,11 +45,9 @@ def test_the_dag_of_the_readme_parses():
     """The README's code creates a Dag with the expected tasks."""
     sources = [p.values[0] for p in blocks("python") if p.id.startswith("README")]
     namespace: dict[str, object] = {"__name__": "readme"}
-    source = next(s for s in sources if "@dag" in s).replace(
-        "\nsupport_reply()\n", "\nmade = support_reply()\n"
-    )
+    source = next(s for s in sources if "@dag" in s).replace("\nexpense()\n", "\nmade = expense()\n")
     exec(source, namespace)
-    assert set(namespace["made"].task_ids) == {"review", "send"}
+    assert set(namespace["made"].task_ids) == {"approve", "pay"}
 
 
 def test_readme_excerpts_are_current():

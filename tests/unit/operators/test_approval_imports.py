@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 import subprocess
 import sys
 from pathlib import Path
@@ -70,6 +69,34 @@ LazyDeserializedDAG.from_dag(dag)
 print(json.dumps([name for name, module in sys.modules.items() if "__path__" not in dir(module)]))
 """
 
+DECORATED_APPROVAL = '''
+from airflow.sdk import dag
+from airflow_handoff.decorators import Question, task
+
+
+def rewrite(context, comment, review):
+    return Question(result="Dear Kim, We will refund 90 EUR.")
+
+
+@dag(schedule=None)
+def support_reply():
+    @task.approval(
+        edit=True, required_approvals=2, revise=rewrite, max_rounds=3, comment="required_on_reject"
+    )
+    def review(complaint: str) -> Question:
+        """Send this reply to the customer?"""
+        draft = "Dear Kim, We will refund 30 EUR."
+        return Question(result=draft, attachments={"complaint.txt": complaint})
+
+    @task
+    def send(reply: str): ...
+
+    send(review("Subject: Order 4471 arrived damaged ..."))
+
+
+support_reply()
+'''
+
 
 def select_loaded(names, modules):
     """Return those of Handoff's modules that are loaded."""
@@ -90,11 +117,9 @@ def test_plain_approval_loads_only_what_it_uses():
 
 
 @pytest.mark.slow
-def test_parsing_the_first_example_of_the_readme_loads_at_most_70_modules(tmp_path):
+def test_parsing_a_decorated_approval_loads_at_most_70_modules(tmp_path):
     """It has ``@task.approval`` with a quorum, corrections and revisions. Packages are not counted."""
-    example = re.search(r"```python\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)[1]
-    assert "@task.approval" in example
-    (tmp_path / "example.py").write_text(example)
+    (tmp_path / "example.py").write_text(DECORATED_APPROVAL)
     output = subprocess.check_output([sys.executable, "-c", PARSER, tmp_path / "example.py"], text=True)
     modules = [name for name in json.loads(output.splitlines()[-1]) if name.startswith("airflow_handoff")]
     assert select_loaded(("_request.runner", "_results.held", "_kinds.function_requests"), modules) == ()
