@@ -124,8 +124,8 @@ TESTS = {
 def test_every_row_has_a_test():
     """The differences in task states have their own table and comparison."""
     page = (ROOT / "docs/reference/standard-differences.md").read_text(encoding="utf-8")
-    table = page.partition("| Situation |")[2].partition("\n\n")[0]
-    situations = re.findall(r"^\| (.*?) \|", table, re.MULTILINE)
+    tables = page.partition("\n## Task states\n")[0]
+    situations = re.findall(r"^\| (?!Situation )(.*?) \|", tables, re.MULTILINE)
     known = [*ROWS, *TESTS]
     assert sorted(known) == sorted(next(filter(row.startswith, known), row) for row in situations)
     for reference in TESTS.values():
