@@ -35,7 +35,7 @@ mark_success:
   situation: A user without the Op role marks a request as successful.
   standard: The tasks after it run.
   handoff: The API returns 403.
-  reason: "[Mark success](../hitl/forms.md#mark-success)"
+  reason: "[Mark success](guards.md#changing-the-task-state)"
 
 start_check:
   situation: A request is not approved, and a user marks it as skipped, or a task after it as successful.
