@@ -12,17 +12,28 @@ import sys
 from contextlib import closing
 from datetime import date
 from decimal import Decimal
+from functools import partial
 from pathlib import Path
 
 import pandas
 import pyarrow
 import pytest
 from airflow.sdk import DAG, task
+from pydantic import BaseModel
 
+from airflow_handoff.decorators import ask, once
+from airflow_handoff.operators.hitl import ApprovalOperator
 from airflow_handoff.testing.human import Human
 
 ROOT = Path(__file__).resolve().parents[2]
 FENCE = re.compile(r"^```(\w+)\n(.*?)^```", re.MULTILINE | re.DOTALL)
+
+
+class Refund(BaseModel):
+    """The form that the guide's tool shows."""
+
+    order: int
+    amount: int
 
 
 def files_of(page: str) -> dict[str, str]:
@@ -180,13 +191,44 @@ def test_documented_dags_run(human: Human, tmp_path: Path) -> None:
     human.will("settle", "Approve")
     human.will("settle", "Reject")
     values = []
-    for number, text in enumerate(dags_of("hitl/approve-a-result.md")):
+    for number, text in enumerate([*dags_of("hitl/approve-a-result.md"), *dags_of("hitl/ask.md")]):
         path = tmp_path / f"flow_{number}.py"
         path.write_text(text)
         done = human.run(path)
         assert done.state == "success"
         values += [done.xcom(task) for task in ("pay", "plan") if task in done.states]
     assert values == ["400 EUR, 420 proposed", "2 nights at the sea"]
+
+
+@pytest.mark.parametrize(("option", "returned"), [("Delete", "Delete"), (None, "Keep")])
+def test_timeout_of_ask_can_be_caught(
+    human: Human, tmp_path: Path, option: str | None, returned: str
+) -> None:
+    """The function returns its fallback."""
+    (path := tmp_path / "cleanup.py").write_text(files_of("hitl/ask.md")["cleanup.py"])
+    if option:
+        human.will("decide", option)
+    else:
+        human.will_time_out("decide")
+    assert human.run(path).xcom("decide") == returned
+
+
+def test_requester_cannot_approve_the_purchase(human: Human, tmp_path: Path) -> None:
+    """The two other assignees must approve."""
+    (path := tmp_path / "purchase.py").write_text(files_of("hitl/who-decides.md")["purchase.py"])
+    human.will("approve", "Approve", by="ada", refused=True)
+    human.will("approve", "Approve", by="bob")
+    human.will("approve", "Approve", by="cleo")
+    votes = human.run(path, started_by="ada").xcom("approve")["votes"]
+    assert [vote["respondent"]["name"] for vote in votes] == ["bob", "cleo"]
+
+
+def test_requester_can_approve_by_default(human: Human) -> None:
+    """docs/hitl/who-decides.md opens with this."""
+    with DAG("own_run") as dag:
+        ApprovalOperator(task_id="approve", subject="Buy the chairs?")
+    human.will("approve", "Approve", by="ada")
+    assert human.run(dag, started_by="ada").xcom("approve")["outcome"] == "approved"
 
 
 def test_callback_example(human: Human, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -227,10 +269,38 @@ def test_automatic_approval_example(human, tmp_path):
 def test_llm_review_example(human: Human, tmp_path: Path) -> None:
     """The edited draft is sent."""
     pytest.importorskip("pydantic_ai")
-    (path := tmp_path / "reply.py").write_text(dags_of("hitl/drafts.md")[0])
+    (source,) = [text for text in dags_of("hitl/drafts.md") if "def support_reply" in text]
+    (path := tmp_path / "reply.py").write_text(source)
     human.will("reply", "Approve", by="ada", form={"value": "Refunded."})
     human.will("reply", "Approve", by="bob")
     assert human.run(path).xcom("send") == "Refunded."
+
+
+def test_tool_that_asks(human: Human) -> None:
+    """The agent starts again after each answer, but the corrected refund is paid once."""
+    pydantic_ai = pytest.importorskip("pydantic_ai")
+    from pydantic_ai.models.test import TestModel
+
+    blocks = FENCE.findall((ROOT / "docs" / "hitl/ai-agents.md").read_text())
+    (source,) = [text for _, text in blocks if text.startswith("@agent.tool_plain")]
+    paid = []
+
+    def pay_refund(refund: Refund) -> str:
+        paid.append(refund.amount)
+        return "Paid"
+
+    def support() -> bool:
+        names = {"agent": pydantic_ai.Agent(TestModel()), "Refund": Refund, "pay_refund": pay_refund}
+        names |= {"ask": ask, "once": once, "partial": partial}
+        exec(source, names)
+        return names["is_approved"]
+
+    with DAG("tool") as dag:
+        task.asking(support)()
+    human.will("support", "Approve", form={"amount": 30})
+    human.will("support", "Approve")
+    assert human.run(dag).xcom("support") is True
+    assert paid == [30]
 
 
 @pytest.mark.needs("Rscript")
