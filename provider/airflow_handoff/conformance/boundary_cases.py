@@ -200,7 +200,7 @@ def _build_instance_cases() -> Cases:
         identity = ["conformance", "identity", values.RUN_ID, instance["try_number"], instance["map_index"]]
         case: Definition = {
             "why": "The task gets its run ID, try number and map index unchanged. 0 is a valid index.",
-            "spec": "reference/messages.md#task-instances",
+            "spec": "reference/protocol.md#task-instances",
             "proves": "mixed-lang-stub-target",
             "task": "identity",
             "start": {**instance, "run_id": values.RUN_ID},
@@ -210,7 +210,7 @@ def _build_instance_cases() -> Cases:
     key = values.TEXT[:450]  # Airflow stores 512 characters of a key.
     case = {
         "why": "The last attempt of the last mapped instance deletes, reads and writes the right XComs.",
-        "spec": "reference/messages.md#task-instances",
+        "spec": "reference/protocol.md#task-instances",
         "proves": "up_for_retry",
         "task": "xcom_key",
         "start": {**values.LAST_INSTANCE, "run_id": values.RUN_ID, "xcom_keys_to_clear": [key]},
@@ -220,7 +220,7 @@ def _build_instance_cases() -> Cases:
     yield "retries/boundary-last-instance", case
     case = {
         "why": "The last mapped instance asks for its own predecessor.",
-        "spec": "reference/messages.md#task-instances",
+        "spec": "reference/protocol.md#task-instances",
         "proves": "mixed-lang-stub-target",
         "tier": "MAY",
         "optional": True,

@@ -3,21 +3,21 @@
 from __future__ import annotations
 
 import re
+import runpy
 from pathlib import Path
 
 import pytest
 
 from airflow_handoff.bundles.metadata import parse_manifest
 
-PAGE = (Path(__file__).parents[3] / "docs" / "language-sdks/bundles.md").read_text()
+DOCS = Path(__file__).parents[3] / "docs"
+PAGE = (DOCS / "reference/protocol.md").read_text()
 
 
 def test_documented_examples(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The code blocks run in order and share state."""
+    """The example's assertions hold."""
     monkeypatch.chdir(tmp_path)
-    names: dict[str, object] = {}
-    for block in re.findall(r"^```python\n(.*?)^```", PAGE, re.M | re.S):
-        exec(compile(block, "language-sdks/bundles.md", "exec"), names)
+    runpy.run_path(str(DOCS / "examples/bundle_index.py"))
 
 
 def test_documented_manifest() -> None:

@@ -20,7 +20,6 @@ from airflow_handoff.cli import handoff
 
 ROOT = Path(__file__).resolve().parents[3]
 PAGE = (ROOT / "docs" / "reference/manifests.md").read_text(encoding="utf-8")
-PAGE += (ROOT / "docs" / "reference/manifests.md").read_text(encoding="utf-8")
 BLOCKS = re.findall(r"^```(\w+)\n(.*?)^```$", PAGE, re.MULTILINE | re.DOTALL)
 
 

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 PAGES = ("README.md", "docs/**/*.md", "sdks/*/README.md", "example_dags/**/*.md")
+EXAMPLES = ("example_dags/**/*.py", "docs/examples/*.py")
 PATH = r"airflow_handoff(?:_sdk)?(?:\.\w+)*"
 IMPORT = re.compile(rf"from ({PATH}) import (\([^)]*\)|.*)")
 DIRECTIVE = re.compile(r"^\.\. (currentmodule|auto\w+):: ([\w.]+).*((?:\n +:.*)*)", re.MULTILINE)
@@ -44,7 +45,7 @@ def read_manual(root: Path) -> Manual:
     """Read the pages for users. The contributors' pages describe internals."""
     pages = [page for pattern in PAGES for page in root.glob(pattern) if "contributing" not in page.parts]
     texts = [page.read_text() for page in pages]
-    examples = [file.read_text() for file in root.glob("example_dags/**/*.py")]
+    examples = [file.read_text() for pattern in EXAMPLES for file in root.glob(pattern)]
     code = "\n".join([*examples, *(span for text in texts for span in CODE.findall(text))])
     paths = set(re.findall(rf"(?<![/\w]){PATH}(?![/\w])", code))
     for module, imported in IMPORT.findall(code):

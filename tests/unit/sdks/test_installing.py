@@ -1,4 +1,4 @@
-"""The commands of ``installing-sdks.md`` add and upgrade each SDK. A local repository replaces the URL."""
+"""The commands of ``bundles.md`` add and upgrade each SDK. A local repository replaces the URL."""
 
 from __future__ import annotations
 

@@ -3,20 +3,18 @@
 from __future__ import annotations
 
 import re
+import runpy
 from pathlib import Path
-
-from tests.unit.wire.vectors import VECTORS, read
 
 from airflow_handoff.wire.states import SUPERVISOR_TABLE, TASK_TABLE
 
-PAGE = (Path(__file__).parents[3] / "docs" / "reference/protocol.md").read_text()
+DOCS = Path(__file__).parents[3] / "docs"
+PAGE = (DOCS / "reference/protocol.md").read_text()
 
 
 def test_documented_examples() -> None:
-    """The code blocks run in order and share state."""
-    names = {"startup_details": read(VECTORS / "StartupDetails.json")[0].decoded[1]}
-    for block in re.findall(r"^```python\n(.*?)^```", PAGE, re.M | re.S):
-        exec(compile(block, "reference/protocol.md", "exec"), names)
+    """The example's assertions hold."""
+    runpy.run_path(str(DOCS / "examples/wire_session.py"))
 
 
 def test_documented_transitions_match_code() -> None:

@@ -20,6 +20,8 @@ from airflow_handoff.wire.reference import build_json_schema
 
 ROOT = Path(__file__).resolve().parents[3]
 PAGE = (ROOT / "docs" / "reference/messages.md").read_text(encoding="utf-8")
+PROTOCOL_PAGE = (ROOT / "docs" / "reference/protocol.md").read_text(encoding="utf-8")
+PROGRAM = ROOT / "docs" / "examples/double.pl"
 
 
 def run(*arguments, **more):
@@ -93,24 +95,20 @@ def test_decode_reports_the_error_position(tmp_path):
 
 
 @pytest.mark.needs("perl")
-def test_documented_minimal_program(tmp_path):
+def test_documented_minimal_program():
     """The program without an SDK produces the documented output."""
-    source = re.search(r"^```perl\n(.*?)^```", PAGE, re.M | re.S)[1]
+    source = PROGRAM.read_text(encoding="utf-8")
     assert len([line for line in source.splitlines() if line.strip()]) <= 60
-    program = tmp_path / "double.pl"
-    program.write_text(source, encoding="utf-8")
-    done = run("run", "--task", "sales.double", "--xcom", "values=[1, 2, 300]", "--", "perl", program)
+    done = run("run", "--task", "sales.double", "--xcom", "values=[1, 2, 300]", "--", "perl", PROGRAM)
     assert done.exit_code == 0, done.output
-    shown = re.search(r"^\$ handoff run --task sales.double.*?\n(.*?)```", PAGE, re.M | re.S)[1]
+    shown = re.search(r"^\$ handoff run --task sales.double.*?\n(.*?)```", PROTOCOL_PAGE, re.M | re.S)[1]
     assert done.output.endswith(shown)
     assert "logs  info: doubling in Perl" in done.output
 
 
 @pytest.mark.needs("perl")
-def test_minimal_program_passes_the_cases_of_its_tasks(tmp_path):
+def test_minimal_program_passes_the_cases_of_its_tasks():
     """An author who starts from it does not copy a violation."""
-    program = tmp_path / "double.pl"
-    program.write_text(re.search(r"^```perl\n(.*?)^```", PAGE, re.M | re.S)[1], encoding="utf-8")
     known = {case.name: case for case in load_cases()}
     cases = [case for case in known.values() if case.task == "succeed" and case.tier == "MUST"]
     assert known["handshake/succeeds"] in cases
@@ -123,13 +121,15 @@ def test_minimal_program_passes_the_cases_of_its_tasks(tmp_path):
         "expect": Expected(logs=[{**record, "event": "doubling in Perl"}], messages=[stored]),
     }
     cases += [known["states/removed"], known["logging/says-when"].model_copy(update=double)]
-    results = run_cases([case.scale_timeouts(6) for case in cases], make_target(["perl", str(program)]))
+    results = run_cases([case.scale_timeouts(6) for case in cases], make_target(["perl", str(PROGRAM)]))
     assert {result.case.name: result.problems for result in results if result.outcome != "passed"} == {}
 
 
 def test_documented_decode_output():
     """The command prints what the page shows."""
-    text, shown = re.search(r"^\$ echo (\w+) \| handoff wire decode -\n(.*?)```", PAGE, re.M | re.S).groups()
+    text, shown = re.search(
+        r"^\$ echo (\w+) \| handoff wire decode -\n(.*?)```", PROTOCOL_PAGE, re.M | re.S
+    ).groups()
     assert run("wire", "decode", "-", input=text).output == shown
 
 

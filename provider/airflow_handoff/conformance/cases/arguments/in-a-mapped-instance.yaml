@@ -1,5 +1,5 @@
 why: A mapped task instance reads an argument from an unmapped task without its own map index.
-spec: reference/messages.md#task-instances
+spec: reference/protocol.md#task-instances
 proves: taskflow-binding
 since: '2026-10-30'
 task: arguments

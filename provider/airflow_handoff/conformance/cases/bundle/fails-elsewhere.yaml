@@ -1,5 +1,5 @@
 why: A relocated bundle reports the task's own failure, not a missing file.
-spec: language-sdks/bundles.md
+spec: reference/sdk-requirements.md#bundles
 proves: self-contained-bundle
 negative: true
 kind: moved

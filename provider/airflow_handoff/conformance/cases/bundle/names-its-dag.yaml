@@ -1,5 +1,5 @@
 why: The bundle lists its Dags, so that Airflow can find it.
-spec: language-sdks/bundles.md
+spec: reference/protocol.md#manifest
 proves: self-contained-bundle
 kind: bundle
 expect:

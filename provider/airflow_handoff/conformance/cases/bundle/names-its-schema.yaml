@@ -1,5 +1,5 @@
 why: The bundle declares its schema version, which Airflow checks before the launch.
-spec: language-sdks/bundles.md
+spec: reference/protocol.md#manifest
 proves: self-contained-bundle
 kind: bundle
 expect:

@@ -1,5 +1,5 @@
 why: The bundle lists its tasks.
-spec: language-sdks/bundles.md
+spec: reference/protocol.md#manifest
 proves: self-contained-bundle
 kind: bundle
 expect:

@@ -1,5 +1,5 @@
 why: The bundle does not list tasks that it does not implement.
-spec: language-sdks/bundles.md
+spec: reference/protocol.md#manifest
 proves: self-contained-bundle
 negative: true
 kind: bundle

@@ -1,5 +1,5 @@
 why: The bundle runs in an empty directory, without any files from the build.
-spec: language-sdks/bundles.md
+spec: reference/sdk-requirements.md#bundles
 proves: self-contained-bundle
 kind: moved
 task: identity

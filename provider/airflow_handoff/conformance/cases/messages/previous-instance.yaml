@@ -1,5 +1,5 @@
 why: A mapped task instance asks for its own predecessor. Without a map index, Airflow looks for index -1.
-spec: reference/messages.md#task-instances
+spec: reference/protocol.md#task-instances
 proves: mixed-lang-stub-target
 tier: MAY
 optional: true

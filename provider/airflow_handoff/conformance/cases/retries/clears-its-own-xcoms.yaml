@@ -1,5 +1,5 @@
 why: A mapped task instance deletes its own old XComs. Without a map index, Airflow deletes those of index -1.
-spec: reference/messages.md#task-instances
+spec: reference/protocol.md#task-instances
 proves: up_for_retry
 task: succeed
 start:

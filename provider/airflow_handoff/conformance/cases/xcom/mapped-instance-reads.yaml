@@ -1,5 +1,5 @@
 why: A mapped task instance reads the XCom of an unmapped task without its own map index.
-spec: reference/messages.md#task-instances
+spec: reference/protocol.md#task-instances
 proves: xcom-read-write
 task: xcom_key
 start: {map_index: 3}

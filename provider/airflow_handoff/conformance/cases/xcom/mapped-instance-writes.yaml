@@ -1,5 +1,5 @@
 why: A mapped task instance stores every XCom under its own map index, not only its return value.
-spec: reference/messages.md#task-instances
+spec: reference/protocol.md#task-instances
 proves: xcom-read-write
 task: xcom_roundtrip
 start:

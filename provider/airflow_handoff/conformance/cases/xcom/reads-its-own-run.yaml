@@ -1,5 +1,5 @@
 why: An XCom is read from the current Dag run, and never from an earlier one unless the task asks for that.
-spec: reference/messages.md#task-instances
+spec: reference/protocol.md#task-instances
 proves: xcom-read-write
 task: xcom_key
 has:
