@@ -8,11 +8,11 @@ import re
 import runpy
 import sys
 import textwrap
-from collections.abc import Iterable, Iterator
-from inspect import signature
+from collections.abc import Iterable
 from pathlib import Path
-from typing import Any
 
+import generate_arguments
+import generate_tables
 import yaml
 from generate_sdks import SDKS, load_dag_options
 
@@ -23,7 +23,6 @@ from airflow_handoff.conformance import probe
 from airflow_handoff.get_provider_info import get_provider_info
 from airflow_handoff.hitl import export
 from airflow_handoff.hitl.intake import Intake, TaskPhase, decide_intake
-from airflow_handoff.hitl.policy import APPROVAL_ONLY, ApprovalPolicy
 from airflow_handoff.wire.messages import REQUESTS
 from airflow_handoff.wire.reference import render_sections
 from airflow_handoff.wire.requests import TERMINAL
@@ -176,45 +175,13 @@ def render_message_sections() -> str:
         flags=re.M,
     )
     # Neither does one in which every field is required.
-    return re.sub(
+    text = re.sub(
         r"^\| Field \| Type \| Required \|\n.*\n((?:\|.*\| yes \|\n)+)(?!\|)",
         lambda match: "| Field | Type |\n| --- | --- |\n" + match[1].replace(" yes |\n", "\n"),
         text,
         flags=re.M,
     )
-
-
-def iter_documented_arguments(cls: type[Any]) -> Iterator[tuple[str, str]]:
-    """Yield each parameter that the docstring of a class describes, in Markdown."""
-    pattern = r":param (\w+): (.*?)(?=\s*:(?:param|raises)|\n\n|\s*\Z)"
-    for name, text in re.findall(pattern, cls.__doc__ or "", re.DOTALL):
-        text = re.sub(r":\w+:`~?(?:[\w.]+\.)?(\w+)`", r"`\1`", text)  # Markdown has no Sphinx roles.
-        yield name, " ".join(text.split()).replace("``", "`").replace("|", "\\|")
-
-
-def render_policy_table() -> str:
-    """Return the table of policy arguments."""
-    rows = ["| Argument | Description | Approvals only |", "|---|---|---|"]
-    for name, text in iter_documented_arguments(ApprovalPolicy):
-        rows.append(f"| `{name}` | {text} | {'yes' if name in APPROVAL_ONLY else ''} |")
-    return "\n".join(rows) + "\n"
-
-
-def render_operators_table() -> str:
-    """Return the table of HITL operator arguments."""
-    from airflow_handoff.operators import hitl  # Slow to import.
-
-    rows = ["| Argument | Description | Only for |", "|---|---|---|"]
-    for cls in (hitl.HITLOperator, hitl.ApprovalOperator, hitl.HITLBranchOperator):
-        only = "" if cls is hitl.HITLOperator else f"`{cls.__name__}`"
-        # For editors, a subclass also documents the most common inherited arguments.
-        own_names = signature(cls.__init__).parameters
-        rows += [
-            f"| `{name}` | {text} | {only} |"
-            for name, text in iter_documented_arguments(cls)
-            if name in own_names
-        ]
-    return "\n".join(rows) + "\n"
+    return text.replace(" --- ", "---")  # As in the manual's other tables.
 
 
 def render_settings_table() -> str:
@@ -307,13 +274,23 @@ def render_outputs() -> dict[Path, str]:
         },
         "reference/findings.md": {"findings": render_findings()},
         "reference/answers.md": {"intake": render_intake_table()},
-        "reference/arguments.md": {"operators": render_operators_table(), "arguments": render_policy_table()},
+        "reference/arguments.md": generate_arguments.render_operator_tables(),
+        "reference/cli.md": {
+            "commands": generate_tables.render_commands(),
+            "codes": generate_tables.render_exit_codes(),
+        },
+        "reference/doctor.md": {"codes": generate_tables.render_doctor_codes()},
+        "reference/limits.md": {"limits": generate_tables.render_limits()},
+        "reference/telemetry.md": generate_tables.render_telemetry(),
         "language-sdks/compatibility-matrix.md": {
             "operations": render_operations_table(),
             "dimensions": render_dimensions_table(),
         },
         "language-sdks/conformance.md": {"probe": f"{probe.DESCRIPTION}\n"},
-        "reference/coordinators.md": {"options": render_options_table()},
+        "reference/coordinators.md": {
+            "arguments": generate_arguments.render_coordinator_tables(),
+            "options": render_options_table(),
+        },
         "operations/airflow-changes.md": {
             "shared": render_patches_table("shared"),
             "patches": render_patches_table("handoff"),

@@ -144,13 +144,13 @@ class SubprocessCoordinator(Language, Coordinator):
     :param execution_timeout: The maximum run time of a task, in seconds. A value in the bundle metadata takes
         precedence. Defaults to no limit.
     :param kill_grace: Seconds between SIGTERM and SIGKILL when terminating a process tree.
-    :param schema_policy: ``strict``, ``newest-known`` or ``unmigrated``.
+    :param schema_policy: What to do if the schemas differ: ``newest-known``, ``strict`` or ``unmigrated``.
     :param env: Environment variables to set for the program.
     :param pass_env: Worker environment variables to pass in addition to the allow-list. ``*`` is a wildcard.
     :param logging_settings: Additional ``[logging]`` options to pass as environment variables.
     :param max_frame: The maximum message size, in bytes.
     :param max_line: The maximum log line length, in bytes. Longer lines are truncated and marked.
-    :param takes_arguments: Whether the programs can bind arguments. The default depends on the language.
+    :param takes_arguments: Whether the programs can receive arguments. By default, their SDK decides.
     :param strict_options: Whether a stub task fails, instead of logging a warning, if it has options that
         Airflow applies to Python tasks only.
     :param use_xcom_backend: Whether the XComs of stub and native tasks go through a custom XCom backend.

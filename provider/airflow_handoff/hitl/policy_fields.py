@@ -97,7 +97,7 @@ class ApprovalPolicy(_StableRepr):
         count only working time.
     :param supersede: Whether an approval cancels the same request in older Dag runs, and skips their tasks.
     :param on_timeout: The action on timeout: ``"fail"``, ``"skip"``, ``"reject"``, ``"default"`` or
-        ``"auto_approve"``.
+        ``"auto_approve"``. By default, the task chooses its ``defaults``, and fails if it has none.
     :param on_reject: The action on rejection: ``"skip"``, ``"fail"``, ``"branch:<task_id>"``, or
         ``"continue"`` to skip nothing, which ``@task.approval`` does not support.
     :param revise: A callable ``(context, comment) -> Question``. If set, a rejection starts a new round with

@@ -37,7 +37,7 @@ def block(word: str) -> str:
 def test_documented_dag(tmp_path: Path) -> None:
     """The first block makes a Dag with a stub on a queue that the configuration maps."""
     path = tmp_path / "numbers_dag.py"
-    path.write_text(block("@dag").replace("\nnumbers()\n", "\nmade = numbers()\n"))
+    path.write_text(block("def numbers").replace("\nnumbers()\n", "\nmade = numbers()\n"))
     made = runpy.run_path(str(path))["made"]
     queues = json.loads(INI[0].rpartition("queue_to_coordinator = ")[2])
     assert made.get_task("double").queue in queues
@@ -66,14 +66,13 @@ def test_table_has_every_keyword_with_its_default() -> None:
     from airflow_handoff.coordinators import SubprocessCoordinator
 
     reference = (DOCS / "reference/coordinators.md").read_text()
-    rows = dict(re.findall(r"^\| `([a-z_]+)` \| `?([^|`]+)`? \|", reference, re.MULTILINE))
-    shown = {"none": None, "{}": None, "[]": (), "false": False}
+    table = reference.partition("<!-- arguments:begin -->")[2].partition("| Class |")[0]
+    rows = dict(re.findall(r"^\| `([a-z_]+)` \| `?([^|`]*)`? \|", table, re.MULTILINE))
     parameters = inspect.signature(SubprocessCoordinator).parameters
-    assert set(rows) == set(parameters) - {"bundles_root", "unknown"}
+    assert set(rows) == set(parameters) - {"unknown"}
     for name, text in rows.items():
         default = parameters[name].default
-        value = text.strip()
-        assert (shown[value] if value in shown else type(default)(value)) == default, name
+        assert json.loads(text) == default if text else default in (None, ()), name
 
 
 def test_documented_custom_language(stage: Any) -> None:

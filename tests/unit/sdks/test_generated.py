@@ -23,7 +23,7 @@ def script(monkeypatch):
     import generate
 
     yield generate
-    for name in ("generate", "generate_docs", "generate_sdks"):
+    for name in ("generate", "generate_arguments", "generate_docs", "generate_sdks", "generate_tables"):
         del sys.modules[name]
 
 
