@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, get_origin
 
 from airflow.sdk import BaseOperator
 
@@ -11,9 +11,10 @@ from airflow_handoff._arguments.effective import get_enforced_arguments, get_ope
 from airflow_handoff._checks import code, pulls, tasks, templates
 from airflow_handoff._checks.tasks import Problems, RequestTask
 from airflow_handoff._request.parsing import dagchecks
-from airflow_handoff._schema.keys import DECISION_KEYS, XCom
+from airflow_handoff._request.parsing.arguments import is_literal
+from airflow_handoff._schema.keys import DECISION_KEYS, DIFF, XCom
 from airflow_handoff._utils.text import abbreviate_names
-from airflow_handoff.compat.structure import MappedOperator
+from airflow_handoff.compat.structure import MappedOperator, PlainXComArg
 from airflow_handoff.findings import is_finding_ignored
 from airflow_handoff.hitl.policy_fields import CONTINUE
 from airflow_handoff.hitl.question import REJECT
@@ -24,6 +25,8 @@ if TYPE_CHECKING:
 
 _REFUSALS = frozenset({"reject", "rejected", "no", "deny", "decline", "cancel", "abort", "stop"})
 _FUNCTION_ARGUMENTS = ("op_args", "op_kwargs")
+#: The XComs that have every correction, or lead to it.
+_WHOLE_RESULT_KEYS = ("return_value", DIFF, XCom.OUTCOME)
 #: With these trigger rules, a task reports or cleans up.
 _REPORTING_RULES = ("all_done", "all_done_setup_success", "all_failed", "all_skipped", "one_failed")
 
@@ -158,7 +161,7 @@ def find_uncorrected_inputs(request: RequestTask) -> Problems:
         names = abbreviate_names([task.task_id for task in workers], 3)
         yield (
             request.task,
-            f"Nothing reads the result of {request.task_id}, so {names} would run without its corrections.",
+            f"Nothing reads what is corrected in {request.task_id}, so {names} would run without it.",
         )
 
 
@@ -168,14 +171,36 @@ def may_pass_on_result(request: RequestTask) -> bool:
 
 
 def _list_readers(request: RequestTask) -> list[Operator]:
-    """Return the later tasks that may read the result, and not only what was decided about it."""
+    """Return the later tasks that may read a correction, and not only the decision or a fixed key."""
+    later_tasks = request.task.get_flat_relatives(upstream=False)
     names = request.function_code.names.union(request.list_values("edit"))
-    decision_keys = {XCom.VOTES, *(key for key in DECISION_KEYS if key not in names)}
+    ignored_keys = {XCom.VOTES, *(key for key in DECISION_KEYS if key not in names)}
+    if _changes_only_named_keys(request):
+        inputs = (value for task in later_tasks for value in tasks.list_inputs(task))
+        taken_keys = {value.key for value in inputs if isinstance(value, PlainXComArg)}
+        ignored_keys |= taken_keys - {*_WHOLE_RESULT_KEYS, *request.list_values("edit")}
     return [
         task
-        for task in request.task.get_flat_relatives(upstream=False)
-        if tasks.may_read_output(task, request.task_id, ignored_keys=decision_keys)
+        for task in later_tasks
+        if tasks.may_read_output(task, request.task_id, ignored_keys=ignored_keys)
     ]
+
+
+def _changes_only_named_keys(request: RequestTask) -> bool:
+    """Return whether approvers change nothing but the keys in ``edit``. A class may derive others."""
+    edit = request.arguments.get("edit")
+    function = getattr(request.task, "python_callable", None)
+    if not (function and isinstance(edit, str | list | tuple) and is_literal(edit)):
+        return False
+    if any(request.arguments.get(name) for name in ("allow_exclude", "revise", "row_key")):
+        return False
+    if "value" in request.list_values("edit"):  # It may stand for the whole result.
+        return False
+    from airflow_handoff.operators.taskflow import resolve_return_annotation  # Only for a decorated function.
+
+    hint = resolve_return_annotation(function)
+    result_class = get_origin(hint) or hint or dict
+    return isinstance(result_class, type) and issubclass(result_class, dict)
 
 
 def _passes_result_itself(request: RequestTask) -> bool:

@@ -9,6 +9,7 @@ import time_machine
 from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import DAG, Asset, TaskGroup, task, task_group
 from dev.harness import SUSPENDED, TIMEOUT, build_event, mock_supervisor
+from pydantic import BaseModel, computed_field
 from tests.unit.guards.dags import ONE, ask, ask_each, each, parsed, review_each, step
 
 from airflow_handoff.exceptions import InvalidQuestion
@@ -210,7 +211,26 @@ def add_puller(function, add_reader=False):
         pay.override(task_id="book")(result)
 
 
+def review_invoice(*inputs, hint=dict):
+    def review(*inputs) -> hint:
+        return hint(to="Mira", amount=420)
+
+    review.__annotations__["return"] = hint
+    return task.approval(task_id="ask", edit=["amount"])(review)(*inputs)
+
+
+class Invoice(BaseModel):
+    to: str
+    amount: int
+
+    @computed_field
+    def gross(self) -> int:
+        return 2 * self.amount
+
+
 LOST = {
+    "only a fixed key is read": lambda: pay(review_invoice()["to"]),
+    "the input and a fixed key": lambda: pay([total := step("total"), review_invoice(total)["to"]]),
     "the input is pulled": lambda: add_puller(lambda ti: ti.xcom_pull(task_ids="total")["amount"]),
     "the input is pulled beside a reader": lambda: add_puller(lambda ti: ti.xcom_pull("total"), True),
     "nothing reads it": add_correction,
@@ -275,6 +295,14 @@ def test_pending_request_fails_only_if_a_correction_is_lost(driver, value, state
 def test_correction_that_can_be_read_is_released(driver, build):
     assert driver.answer(get_task(build), "Approve", value=399).state == "success"
     assert driver.supervisor.xcom("ask") == 399
+
+
+@pytest.mark.parametrize(
+    ("hint", "key"), [(dict, "amount"), (dict, "diff"), (dict, "handoff"), (Invoice, "gross")]
+)
+def test_key_that_a_correction_can_change_is_a_reader(driver, hint, key):
+    task = get_task(lambda: pay(review_invoice(hint=hint)[key]))
+    assert driver.answer(task, "Approve", amount=399).state == "success"
 
 
 # -- An operator or a function as an argument
