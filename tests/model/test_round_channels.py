@@ -65,13 +65,21 @@ def test_a_round_with_the_same_draft_is_announced(airflow):
     assert "This draft is the same as before." in read_changes(run.open("bob"))
 
 
-@pytest.mark.parametrize("keeps_edit", [True, False])
-def test_only_a_draft_without_the_edited_text_gets_a_warning(airflow, keeps_edit):
+@pytest.mark.parametrize(
+    ("edit", "draft", "keeps_edit"),
+    [
+        ("Dear Eva,\r\nwe are sorry.", "{}", True),
+        ("Dear Eva,\r\nwe are sorry.", "{}\nKind regards", True),
+        ("Dear Eva,\r\nwe are sorry.", "Dear Eva,\nno.", False),
+        ("Dear Eva,", "Dear Eva,\nsorry.", False),
+    ],
+)
+def test_only_a_draft_without_the_edited_text_gets_a_warning(airflow, edit, draft, keeps_edit):
     def revise(context, comment, review):
-        return Question(result=review.result if keeps_edit else "Dear Eva,\nno.")
+        return Question(result=draft.format(review.result))
 
     run = Review(airflow, "Dear Eva,\nsorry.", edit=True, revise=revise)
-    page = run.open("ada").enter("field-0", "Dear Eva,\r\nwe are sorry.").enter("comment", "Go on")
+    page = run.open("ada").enter("field-0", edit).enter("comment", "Go on")
     page.press("Request changes").press("Request changes")
     assert ("may lack those edits" in run.open("bob").text) != keeps_edit
 

@@ -64,7 +64,7 @@ def test_the_pane_follows_the_chosen_file_and_the_page_says_what_is_in_the_way(
     browser.run(DROP, "third.txt", "The third text")
     browser.until("outage", lambda: "storage for attachments is unavailable" in browser.text())
     tab.click("button[value=Approve]")
-    browser.until("reason", lambda: "the new file is not ready" in browser.text())
+    browser.until("reason", lambda: "\u201cthird.txt\u201d is not ready" in browser.text())
     browser.until("second try", lambda: browser.run("return !!document.querySelector('.obstacle .error')"))
 
     store.is_down = False

@@ -4,6 +4,7 @@
 
 from __future__ import annotations
 
+import json
 from types import SimpleNamespace
 
 import pytest
@@ -20,6 +21,7 @@ from airflow_handoff.files import FileUnreadable, UploadedFile
 from airflow_handoff.hitl.delivery import slack
 from airflow_handoff.hitl.fields import CANONICAL, rendering
 from airflow_handoff.hitl.files import MB
+from airflow_handoff.hitl.presentation.result import render_message_body, render_shared_body
 from airflow_handoff.hitl.question import Question
 from airflow_handoff.hitl.state import RequestState, ShownResult
 from airflow_handoff.hitl.uploads import Upload, clean_name, parse_upload
@@ -142,6 +144,12 @@ def test_a_file_is_rendered_as_its_label(value):
     text = rendering.render_value(value, CANONICAL).replace("\\", "")
     assert f"photo.JPEG (5 bytes, SHA-256 {VALUE['sha256'][:8]})" in text
     assert "ploaded" not in text
+
+
+@pytest.mark.parametrize("render", [render_message_body, render_shared_body])
+def test_a_message_names_a_file_without_its_hash(render):
+    state = build_state({}, result=ShownResult(value=json.dumps({"receipt": VALUE})))
+    assert "photo.JPEG (5 bytes)" in render(state).replace("\\", "")
 
 
 def test_slack_keeps_a_file_and_refers_to_the_page_for_a_new_one():

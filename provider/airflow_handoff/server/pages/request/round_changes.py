@@ -215,7 +215,7 @@ def _list_objections(state: RequestState) -> list[Objection]:
 
 
 def _list_passed_edits(state: RequestState, formats: Formats) -> list[tuple[str, CorrectionText]]:
-    """Describe the masked edits of the previous round's last vote, unless the draft has exactly those."""
+    """Describe the masked edits of the previous round's last vote, unless the draft has them."""
     vote = find_starting_vote(state)
     if vote is None or vote.respondent is None:
         return []
@@ -223,16 +223,20 @@ def _list_passed_edits(state: RequestState, formats: Formats) -> list[tuple[str,
     draft = get_default_values(state.question.form)
     if state.result is not None and state.result.value is not None:  # The last round's form had its fields.
         draft = _split_result(state.result.value) | draft
-    new_values = {name: new for name, (_, new) in vote.changed.items() if not _has_edit(draft.get(name), new)}
+    new_values = {
+        name: new for name, (old, new) in vote.changed.items() if not _has_edit(draft.get(name), old, new)
+    }
     changes = format_changes(state.question.form, old_values, new_values, formats)
     return [(vote.respondent.name, change) for change in changes]
 
 
-def _has_edit(value: object, edit: object) -> bool:
-    """Return whether a draft's value is the edited one. A browser may have changed its line endings."""
-    if isinstance(value, str) and isinstance(edit, str):
-        return value.split() == edit.split()
-    return value == edit
+def _has_edit(value: object, old: object, edit: object) -> bool:
+    """Return whether a draft's value is the edited one, or continues it. Browsers change line endings."""
+    if not (isinstance(value, str) and isinstance(edit, str)):
+        return value == edit
+    words = edit.split()
+    only_deletes_the_end = str(old).split()[: len(words)] == words
+    return value.split()[: None if only_deletes_the_end else len(words)] == words
 
 
 def _split_result(shown_json: str) -> dict[str, Any]:

@@ -5,7 +5,7 @@
   const page = JSON.parse(form.dataset.uploads);
   const create = (tag, properties) => Object.assign(document.createElement(tag), properties);
   const createButton = (textContent, onclick) => create("button", { type: "button", className: "link", textContent, onclick });
-  const createHeldNote = () => create("strong", { className: "held", role: "alert", textContent: "Your answer was not sent, because the new file is not ready. " });
+  const createHeldNote = (name) => create("strong", { className: "held", role: "alert", textContent: `Your answer was not sent, because \u201c${name}\u201d is not ready. ` });
   let latestInput = null;
 
   function readReason({ status, responseText }) {
@@ -98,6 +98,7 @@
       const [file] = files;
       if (!file) return;
       reset();
+      obstacle.dataset.name = file.name;
       if (files.length > 1) return refuse("This field takes one file.");
       if (file.size > Number(box.dataset.maxBytes)) return refuse(`\u201c${file.name}\u201d was not uploaded, because ${box.dataset.sizeProblem}.`);
       const url = new URL(page.url, location.href);
@@ -143,7 +144,7 @@
     event.preventDefault();
     event.stopImmediatePropagation();
     obstacle.dispatchEvent(new Event("answerheld"));
-    if (!obstacle.querySelector(".held")) obstacle.prepend(createHeldNote());
+    if (!obstacle.querySelector(".held")) obstacle.prepend(createHeldNote(obstacle.dataset.name));
     obstacle.focus();
   }
 
