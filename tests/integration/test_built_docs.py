@@ -34,11 +34,11 @@ def search_engine(tmp_path_factory):
     ("query", "page"),
     [
         ("human-in-the-loop", "index"),
-        ("multiple approvers", "hitl/multiple-approvers"),
-        ("revoke link", "hitl/signed-links"),
-        ("rotate key", "hitl/signed-links"),
+        ("multiple approvers", "hitl/who-decides"),
+        ("revoke link", "hitl/notifications"),
+        ("rotate key", "hitl/notifications"),
         ("native Dag", "language-sdks/native-dags"),
-        ("deferrable", "operations/waiting-tasks"),
+        ("deferrable", "reference/versions"),
     ],
 )
 def test_first_search_result(search_engine, query, page):

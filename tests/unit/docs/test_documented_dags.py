@@ -17,7 +17,7 @@ pytestmark = pytest.mark.slow
 COMPLETE_DAG = re.compile(r"^with DAG\(|^@dag.*^\w+\(\)$", re.MULTILINE | re.DOTALL)
 DAGS = [block for block in blocks("python") if COMPLETE_DAG.search(block.values[0])]
 EXCERPT = re.compile(
-    r"<!-- example_dags/policy_\w+\.py: \w+ -->\n```python\n(.*?)^```", re.MULTILINE | re.DOTALL
+    r"<!-- example_dags/(policy_\w+)\.py: \w+ -->\n```python\n(.*?)^```", re.MULTILINE | re.DOTALL
 )
 #: The deliberate mistakes, by the first line of their block.
 MISTAKES = {"# dags/payments.py": ["runs-after-rejection"]}
@@ -55,8 +55,11 @@ def test_readme_shows_the_real_explanation(check_source):
 )
 def test_excerpts_of_policies_are_valid_by_themselves(page):
     """A reader pastes them into a Dag, and has only a notifier of their own."""
-    source = "\n".join(EXCERPT.findall(page.read_text()))
-    with DAG("pasted") as dag:
-        exec(source, {"__name__": "pasted", "notifier": lambda context: None})
-    dag.resolve_template_files()
-    assert dag.tasks
+    excerpts = EXCERPT.findall(page.read_text())
+    names = {"__name__": "pasted", "notifier": lambda context: None}
+    # Different example Dags can use the same task ID.
+    for example in dict(excerpts):
+        with DAG(example) as dag:
+            exec("\n".join(source for name, source in excerpts if name == example), names)
+        dag.resolve_template_files()
+        assert dag.tasks
