@@ -33,7 +33,7 @@ def search_engine(tmp_path_factory):
 @pytest.mark.parametrize(
     ("query", "page"),
     [
-        ("human-in-the-loop", "index"),
+        ("human-in-the-loop", "hitl/operators"),
         ("multiple approvers", "hitl/who-decides"),
         ("revoke link", "hitl/notifications"),
         ("rotate key", "hitl/notifications"),
