@@ -73,7 +73,7 @@
 
 - codes: [guard-off]
   problem: >-
-    A [guard](../operations/security.md) is disabled, or the execution API runs without the plugin.
+    A [guard](../operations/security.md#turning-off-the-guards) is disabled, or the execution API runs without the plugin.
 
 - codes: [start-check-unknown]
   problem: >-
@@ -105,7 +105,7 @@
 
 - codes: [policy-not-applied]
   problem: >-
-    A cluster policy is installed where the doctor runs, but [does not apply](../operations/cluster-policies.md)
+    A cluster policy is installed where the doctor runs, but [does not apply](../operations/cluster-policies.md#approvals-in-other-languages)
     to this approval of a native Dag.
 
 - codes: [ambiguous-parser]

@@ -50,9 +50,9 @@ metrics:
     unit: tasks
     tags: [dag_id, state, reason]
     description: >-
-      Task instances that the [start check](../operations/security.md) has `failed` or `skipped`. A decision
+      Task instances that the [start check](../operations/security.md#the-start-check) has `failed` or `skipped`. A decision
       explains the reasons `excluded`, `skipped` and `superseded`. The others are `not_approved`, `not_asked`,
-      `not_chosen` (by a plain branch) and [`edited`](../operations/deployment.md).
+      `not_chosen` (by a plain branch) and [`edited`](../operations/deployment.md#deploying-a-dag-while-its-runs-wait).
   - constant: _request.telemetry.FINISHED_METRIC
     type: counter
     unit: requests
@@ -94,7 +94,7 @@ reasons:
       The Dag is paused, so nothing was saved.
   - reasons: [file_missing, file_store]
     description: >-
-      A file of the request cannot be read, or [its store](../operations/object-storage.md) is unavailable.
+      A file of the request cannot be read, or [its store](../operations/object-storage.md#lost-objects-and-outages) is unavailable.
   - reasons: [busy, too_many]
     description: >-
       The client must retry later.

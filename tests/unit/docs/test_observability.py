@@ -47,7 +47,7 @@ def test_the_table_lists_each_metric() -> None:
 
 def test_the_table_lists_each_event() -> None:
     """All request events are documented."""
-    listed = set(re.findall(r"^\| `(\w+)` \| (?:`handoff|\|)", PAGE, re.M))
+    listed = set(re.findall(r"^\| `(\w+)` \| +(?:`handoff|\|)", PAGE, re.M))
     assert listed == set(EventName.__args__)
 
 
