@@ -223,6 +223,16 @@ def test_requester_cannot_approve_the_purchase(human: Human, tmp_path: Path) -> 
     assert [vote["respondent"]["name"] for vote in votes] == ["bob", "cleo"]
 
 
+def test_three_users_trigger_review_and_release(human: Human, tmp_path: Path) -> None:
+    """Neither the requester nor the reviewer can release."""
+    (path := tmp_path / "four_eyes.py").write_text(files_of("hitl/who-decides.md")["four_eyes.py"])
+    human.will("review", "Approve", by="bob")
+    human.will("release", "Approve", by="ada", refused=True)
+    human.will("release", "Approve", by="bob", refused=True)
+    human.will("release", "Approve", by="cleo")
+    assert human.run(path, started_by="ada").xcom("release")["responded_by_user"]["name"] == "cleo"
+
+
 def test_requester_can_approve_by_default(human: Human) -> None:
     """docs/hitl/who-decides.md opens with this."""
     with DAG("own_run") as dag:
