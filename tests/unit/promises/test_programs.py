@@ -13,9 +13,7 @@ from airflow_handoff.compat.versions import HAS_NATIVE_DAGS
 
 #: Lines of ``public.txt`` that no longer hold, each with the name by which its upgrade step calls it.
 #: Empty this when you write ``public.txt`` again.
-REMOVED: dict[str, str] = {
-    "airflow_handoff.exceptions: AnswerRefused": "airflow_handoff.exceptions.AnswerRefused",
-}
+REMOVED: dict[str, str] = {}
 #: How a line begins that says how something in Python is called.
 CALL = re.compile(r"[\w.]+(?=\()")
 
