@@ -84,7 +84,7 @@ COLUMNS = _index_by_name(
     Column("run_id", "Run", 24, "The run ID."),
     Column("task_id", "Task", 16, "The task ID."),
     Column("subject", "Subject", 36, "The subject as it was asked."),
-    Column("requester", "Requester", 16, "Who triggered the run. Earlier versions may have a display name."),
+    Column("requester", "Requester", 16, "Who triggered the run."),
     Column(
         "decision",
         "Decision",
