@@ -9,7 +9,6 @@ from airflow_handoff.operators.hitl import ApprovalOperator
 
 @dag(schedule=None, description="Three users trigger, review and release.", tags=["handoff", "example"])
 def policy_four_eyes() -> None:
-    # [START policy_four_eyes]
     review = ApprovalOperator(task_id="review", subject="Is the change right?", allow_self_approval=False)
     release = ApprovalOperator(
         task_id="release",
@@ -18,7 +17,6 @@ def policy_four_eyes() -> None:
         distinct_from=["review"],
     )
     review >> release
-    # [END policy_four_eyes]
 
     @task
     def deploy() -> None:
