@@ -12,7 +12,7 @@ from dev.stack import ROOT
 from tests.system.restored import FIXTURES, database, unpause
 from tests.upgrade_fixtures.v0_7_0.record import decide_invoice
 from tests.upgrade_fixtures.v0_8_0.record import answer_question
-from tests.upgrade_fixtures.v0_13_0.record import build_stack
+from tests.upgrade_fixtures.v0_13_0.record import SIGNED, build_stack
 
 DECISIONS = {"A": "Approve", "B": "Reject", "C": "Approve"}
 WORKER_DAG = """
@@ -104,8 +104,8 @@ def test_retry_recovers_a_draft_and_its_vote(mixed):
     assert wait_for_result(mixed, "sources", "retried", try_number=2) == "Recorded: We refund 20 EUR."
 
 
-def test_retry_stores_its_attachment_in_object_storage(mixed):
-    """Ada had cast the first of two votes."""
-    unpause(mixed, "objects")
-    answer_question(mixed, "objects", "retried", "Approve", user="grace")
-    assert wait_for_result(mixed, "objects", "retried", try_number=2)["chosen_options"] == ["Approve"]
+def test_file_of_the_first_vote_reaches_the_next_task(mixed):
+    """The new API server deletes unused uploads when the request closes, and must keep this one."""
+    unpause(mixed, "uploaded")
+    answer_question(mixed, "uploaded", "sign", "Approve", user="grace")
+    assert wait_for_result(mixed, "uploaded", "read") == SIGNED.decode()
