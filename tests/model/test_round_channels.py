@@ -65,6 +65,14 @@ def test_a_round_with_the_same_draft_is_announced(airflow):
     assert "This draft is the same as before." in read_changes(run.open("bob"))
 
 
+def test_an_email_has_no_label_for_a_text_that_is_the_whole_result(airflow):
+    mail = RequestMail(addresses={"ada": "ada@example.org"}, from_email="airflow@example.org")
+    sent_count = len(airflow.emails)
+    Review(airflow, "Dear Eva,\n\nwe are sorry.", edit=True, assigned_users=["ada"], notifiers=mail)
+    text = airflow.emails[sent_count].get_body(("plain",)).get_content()
+    assert ("we are sorry." in text, "Value" in text) == (True, False)
+
+
 @pytest.mark.parametrize(
     ("edit", "draft", "keeps_edit"),
     [

@@ -123,6 +123,8 @@ def render_form_values(state: RequestState, event: Mapping[str, Any]) -> str:
 
 
 def _describe_correctable_fields(state: RequestState, fields: Collection[str]) -> str:
+    if state.result and result.has_lone_text(state.result):
+        return "You can correct the text."
     form = state.question.form
     names = (name for name in _drop_patch_and_comment(state, form) if name in fields)
     labels = [escape_markdown(resolve_field_type(form[name]).format_label(name)) for name in names]

@@ -60,7 +60,7 @@ def render_result(
         value = {key: item for key, item in value.items() if key not in omit}
         if not value:
             return ""
-    if layout is Layout.PAGE and has_lone_text(result):
+    if (layout is Layout.PAGE or not formats.is_stored) and has_lone_text(result):
         return rendering.render_value(value["value"], formats, layout=layout)
     return rendering.render_value(value, formats, json.loads(result.types), layout=layout)
 
