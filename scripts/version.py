@@ -7,8 +7,8 @@ from datetime import UTC, datetime
 from email.parser import Parser
 from pathlib import Path
 
-#: The next release. A commit with the matching tag, such as ``v0.13.0``, gets this version.
-NEXT = "0.13.0"
+#: The next release. A commit with the matching tag, such as ``v0.14.0``, gets this version.
+NEXT = "0.14.0"
 ROOT = Path(__file__).resolve().parents[1]
 
 

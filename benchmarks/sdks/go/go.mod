@@ -3,7 +3,7 @@ module benchmark
 go 1.27
 
 require (
-	airflowhandoff v0.5.0
+	airflowhandoff v0.6.0
 	github.com/vmihailenco/msgpack/v5 v5.4.1
 )
 
