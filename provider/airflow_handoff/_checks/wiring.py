@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, get_origin
+from typing import TYPE_CHECKING
 
 from airflow.sdk import BaseOperator
 
@@ -187,7 +187,7 @@ def _list_readers(request: RequestTask) -> list[Operator]:
 
 
 def _changes_only_named_keys(request: RequestTask) -> bool:
-    """Return whether approvers change nothing but the keys in ``edit``. A class may derive others."""
+    """Return whether approvers change nothing but the keys in ``edit``."""
     edit = request.arguments.get("edit")
     function = getattr(request.task, "python_callable", None)
     if not (function and isinstance(edit, str | list | tuple) and is_literal(edit)):
@@ -196,11 +196,7 @@ def _changes_only_named_keys(request: RequestTask) -> bool:
         return False
     if "value" in request.list_values("edit"):  # It may stand for the whole result.
         return False
-    from airflow_handoff.operators.taskflow import resolve_return_annotation  # Only for a decorated function.
-
-    hint = resolve_return_annotation(function)
-    result_class = get_origin(hint) or hint or dict
-    return isinstance(result_class, type) and issubclass(result_class, dict)
+    return bool(request.operator_class._has_independent_keys(function))
 
 
 def _passes_result_itself(request: RequestTask) -> bool:

@@ -33,5 +33,6 @@ def test_generated_blocks_have_at_most_20000_words():
 
 def test_only_generated_blocks_are_left_out():
     """Both kinds of markers count as generated."""
-    text = "a\n<!-- x:begin -->\nb\n<!-- x:end -->\nc d\n<!-- handoff:begin matrix -->\ne\n<!-- handoff:end -->\n"
-    assert count_written_words(text) == 3
+    table = "<!-- table:begin -->\nb\n<!-- table:end -->"
+    matrix = "<!-- handoff:begin matrix -->\ne\n<!-- handoff:end -->"
+    assert count_written_words(f"a\n{table}\nc d\n{matrix}\n") == 3
