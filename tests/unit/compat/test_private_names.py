@@ -35,7 +35,9 @@ OLD_NAMES = {"_get_response", "_is_sensor"}
 
 @functools.cache
 def parse_sources():
-    return {str(path.relative_to(ROOT)): ast.parse(path.read_bytes()) for path in ROOT.rglob("*.py")}
+    # A wheel also has copies of the SDKs, which do not use Airflow.
+    paths = (path for path in ROOT.rglob("*.py") if not path.is_relative_to(ROOT / "_sdk"))
+    return {str(path.relative_to(ROOT)): ast.parse(path.read_bytes()) for path in paths}
 
 
 @functools.cache
