@@ -25,7 +25,8 @@ _HIDDEN = re.compile(
 def read_plain_text(markup):
     """Return the text outside Details, which must have no jargon, login, ID or timestamp."""
     text = " ".join(html.unescape(re.sub("<[^>]+>", " ", _HIDDEN.sub("", markup))).split())
-    assert not _JARGON.findall(re.sub(r"https?://\S+|the payment run of", "", text)), text
+    # A filter repeats what the user has typed.
+    assert not _JARGON.findall(re.sub(r"https?://\S+|the payment run of|Process: \S+", "", text)), text
     return text
 
 
@@ -46,7 +47,8 @@ def test_a_quorum_from_the_inbox_to_the_record(airflow):
     run = Review(
         airflow, {"amount": 5}, assigned_users=["ada", "bob"], required_approvals=2, signed_links=True
     )
-    for user, url in (("ada", "/handoff/inbox"), ("rita", "/handoff/inbox?view=asked"), ("cleo", run.url)):
+    inbox = f"/handoff/inbox?dag={run.dag_id}"  # Other tests leave requests with subjects of their own.
+    for user, url in (("ada", inbox), ("rita", f"{inbox}&view=asked"), ("cleo", run.url)):
         check(run.open(user, url))
     bobs_link = link(run, "bob")
     check(run.open("ada"))
@@ -56,7 +58,8 @@ def test_a_quorum_from_the_inbox_to_the_record(airflow):
     check(run.open(None, bobs_link))
     assert "Nothing more is needed from you." in check(run.open(None, bobs_link).press("Approve"))
     assert "You approved this. Nothing more is needed from you." in check(run.open("ada"))
-    for url in ("/handoff/history", run.url.replace("/answer", "/record"), "/handoff/out-of-office"):
+    history = f"/handoff/history?dag={run.dag_id}"
+    for url in (history, run.url.replace("/answer", "/record"), "/handoff/out-of-office"):
         check(run.open("admin", url))
     assert run.clear("review", include_downstream=True).is_success
     assert "Already done, and may be repeated: Pay." in check(run.open("ada"))
@@ -76,7 +79,7 @@ def test_an_obstacle_is_the_last_sentence_of_a_receipt(airflow):
     assert run.call("admin", "PATCH", f"/api/v2/dags/{run.dag_id}", is_paused=True).is_success
     assert re.search("Your part is done.* On hold", check(run.open("ada")))
     assert "administrator resumes this" in check(run.open("bob"))
-    check(run.open("bob", "/handoff/inbox"))
+    check(run.open("bob", f"/handoff/inbox?dag={run.dag_id}"))
 
 
 def test_an_error_names_the_fix(airflow):
