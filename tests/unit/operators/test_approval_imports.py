@@ -69,13 +69,13 @@ LazyDeserializedDAG.from_dag(dag)
 print(json.dumps([name for name, module in sys.modules.items() if "__path__" not in dir(module)]))
 """
 
-DECORATED_APPROVAL = '''
+DECORATED_APPROVAL = r'''
 from airflow.sdk import dag
 from airflow_handoff.decorators import Question, task
 
 
 def rewrite(context, comment, review):
-    return Question(result="Dear Kim, We will refund 90 EUR.")
+    return Question(result="Dear Kim,\n\nWe will refund 90 EUR.")
 
 
 @dag(schedule=None)
@@ -85,7 +85,7 @@ def support_reply():
     )
     def review(complaint: str) -> Question:
         """Send this reply to the customer?"""
-        draft = "Dear Kim, We will refund 30 EUR."
+        draft = "Dear Kim,\n\nWe will refund 30 EUR."
         return Question(result=draft, attachments={"complaint.txt": complaint})
 
     @task
