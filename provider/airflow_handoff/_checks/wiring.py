@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 _REFUSALS = frozenset({"reject", "rejected", "no", "deny", "decline", "cancel", "abort", "stop"})
 _FUNCTION_ARGUMENTS = ("op_args", "op_kwargs")
 #: The XComs that have every correction, or lead to it.
-_WHOLE_RESULT_KEYS = ("return_value", DIFF, XCom.OUTCOME)
+_WHOLE_RESULT_KEYS = ("return_value", DIFF, f"{XCom.OUTCOME}_{DIFF}", XCom.OUTCOME)
 #: With these trigger rules, a task reports or cleans up.
 _REPORTING_RULES = ("all_done", "all_done_setup_success", "all_failed", "all_skipped", "one_failed")
 

@@ -298,7 +298,8 @@ def test_correction_that_can_be_read_is_released(driver, build):
 
 
 @pytest.mark.parametrize(
-    ("hint", "key"), [(dict, "amount"), (dict, "diff"), (dict, "handoff"), (Invoice, "gross")]
+    ("hint", "key"),
+    [(dict, "amount"), (dict, "diff"), (dict, "handoff_diff"), (dict, "handoff"), (Invoice, "gross")],
 )
 def test_key_that_a_correction_can_change_is_a_reader(driver, hint, key):
     task = get_task(lambda: pay(review_invoice(hint=hint)[key]))
