@@ -95,6 +95,15 @@ async def transform_response(
     await app(scope, receive_and_record, buffer_response(send_transformed, statuses, send))
 
 
+def parse_json_object(body: bytes) -> dict[str, Any]:
+    """Return the fields in the body of a request, or none if it is invalid. Airflow reports that."""
+    try:
+        content = json.loads(body)
+    except (ValueError, RecursionError):
+        return {}
+    return content if isinstance(content, dict) else {}
+
+
 def replay_body(body: bytes, request: Request) -> Receive:
     """Return a ``receive`` that delivers *body* in place of the body that was read from *request*."""
     messages: list[Message] = [{"type": "http.request", "body": body}]

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-import json
 import logging
 from collections.abc import AsyncIterator
 from dataclasses import replace
@@ -22,6 +21,7 @@ from airflow_handoff.compat import secrets
 from airflow_handoff.server.api.rest import create_app
 from airflow_handoff.server.caller import Client, User
 from airflow_handoff.server.errors import ApiError, ProblemResponse
+from airflow_handoff.server.exchanges import parse_json_object
 from airflow_handoff.server.limits import RequestLimitsMiddleware
 from airflow_handoff.server.middleware import airflow_ui
 from airflow_handoff.server.services.answers import shown_question
@@ -87,12 +87,7 @@ async def _audit_refusal(request: Request, user: User) -> AsyncIterator[None]:
 
 def _record_refusal(request: Request, user: BaseUser, body: bytes) -> None:
     dag_id, run_id, task_id, index = request.path_params.values()
-    try:
-        content = json.loads(body)
-    except (ValueError, RecursionError):
-        content = None
-    if not isinstance(content, dict):
-        content = {}
+    content = parse_json_object(body)
     names = content.keys() & {"chosen_options", "params_input"}
     try:
         region = records.Region.from_mapping(request.query_params)

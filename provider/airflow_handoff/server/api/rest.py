@@ -348,16 +348,10 @@ async def upload_file(
     dependencies=[JSON_ONLY, Depends(apiserver.build_access_dependency("GET", "HITL_DETAIL"))],
 )
 def hand_over(
-    dag_id: Name,
-    run_id: Name,
-    task_id: Name,
-    user: User,
-    body: models.HandOver,
-    map_index: MapIndex = -1,
-    iteration: LoopIteration = None,
+    task_key: Annotated[TaskKey, Depends(_parse_task_key)], user: User, body: models.HandOver
 ) -> models.HandedOver:
     """Reassign a request to another user."""
-    request = StoredRequest.load(TaskKey(dag_id, run_id, task_id, map_index, iteration))
+    request = StoredRequest.load(task_key)
     reassignment = reassignments.reassign_request(request, user, body.delegator, body.receiver, body.note)
     is_verified = can_verify_user(reassignment.receiver)
     return models.HandedOver(

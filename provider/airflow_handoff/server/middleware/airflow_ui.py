@@ -78,8 +78,7 @@ def extend_hitl_details(exchange: Exchange) -> BufferedResponse:
             if is_single_detail:
                 _add_values_and_error(detail, request)
             if is_guarded:
-                _hide_patch_fields(detail, requests)
-                _hide_file_fields(detail, requests)
+                _hide_json_editors(detail, requests)
     if is_guarded:
         shown_question.add_markers(details, requests)
     return reply.copy_with_json(content)
@@ -120,24 +119,21 @@ def _add_values_and_error(detail: dict[str, Any], request: Request) -> None:
         detail["body"] = f"{notice}\n\n{detail.get('body') or ''}".rstrip()
 
 
-def _hide_patch_fields(detail: dict[str, Any], requests: Mapping[Any, StoredRequest]) -> None:
-    """Remove the JSON editors of a table, unless a link has filled them in. Omitting them keeps the patch."""
-    request = requests.get(shown_question.parse_task_key(detail))
-    if request is None or request.state is None or request.state.table is None:
-        return
-    params = detail.get("params") or {}
-    for name, field in request.state.question.form.items():
-        if name in PATCH_FIELDS and name in params and params[name].get("value") == field.value:
-            del params[name]
+def _hide_json_editors(detail: dict[str, Any], requests: Mapping[Any, StoredRequest]) -> None:
+    """Remove the JSON editors of files, and those of a table unless a link has filled them in.
 
-
-def _hide_file_fields(detail: dict[str, Any], requests: Mapping[Any, StoredRequest]) -> None:
-    """Remove the JSON editors of files. Omitting such a field keeps its file."""
+    Omitting such a field keeps its file or the patch.
+    """
     request = requests.get(shown_question.parse_task_key(detail))
     if request is None or request.state is None:
         return
-    for name in request.state.question.form.keys() & list_file_fields(request.state.question.form).keys():
-        (detail.get("params") or {}).pop(name, None)
+    params = detail.get("params") or {}
+    form = request.state.question.form
+    file_fields = list_file_fields(form)
+    for name in form.keys() & params.keys():
+        is_patch = request.state.table is not None and name in PATCH_FIELDS
+        if name in file_fields or (is_patch and params[name].get("value") == form[name].value):
+            del params[name]
 
 
 def _get_referer_query(request: Request, task_key: TaskKey) -> str:

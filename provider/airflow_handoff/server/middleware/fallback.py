@@ -13,10 +13,10 @@ from typing import Any
 
 from starlette.concurrency import run_in_threadpool
 from starlette.requests import Request
-from starlette.types import ASGIApp, Message, Receive, Scope, Send
+from starlette.types import ASGIApp, Receive, Scope, Send
 
 from airflow_handoff.server.errors import ProblemResponse
-from airflow_handoff.server.exchanges import BufferedResponse, buffer_response
+from airflow_handoff.server.exchanges import BufferedResponse, buffer_response, replay_body
 from airflow_handoff.server.known_dags import ApprovalsUnknown, may_have_approvals
 
 FAILURE_MESSAGE = "The Handoff plugin failed. Check the API server log."
@@ -60,7 +60,8 @@ def list_hitl_details(content: dict[str, Any]) -> list[dict[str, Any]]:
 
 async def block_dags_with_approvals(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> None:
     """Answer with 503 if the path or the body names a Dag with approvals, and otherwise run *app*."""
-    body = await Request(scope, receive).body()
+    request = Request(scope, receive)
+    body = await request.body()
     dag_ids = re.findall(r"/(?:api/v2/dags|execution/xcoms)/([^/]+)", scope["path"])
     # Backfills and bulk requests name Dags in the body.
     with contextlib.suppress(ValueError, RecursionError):
@@ -68,11 +69,4 @@ async def block_dags_with_approvals(app: ASGIApp, scope: Scope, receive: Receive
     if await run_in_threadpool(may_have_approvals, set(dag_ids)):
         await respond_unavailable(scope, receive, send)
         return
-    messages: list[Message] = [{"type": "http.request", "body": body}]
-
-    async def replay_body() -> Message:
-        if messages:
-            return messages.pop()
-        return await receive()
-
-    await app(scope, replay_body, send)
+    await app(scope, replay_body(body, request), send)

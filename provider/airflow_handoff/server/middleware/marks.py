@@ -24,7 +24,7 @@ from airflow_handoff._store import audit_log, dags, records, task_changes
 from airflow_handoff.hitl.guards import branches, clearing
 from airflow_handoff.hitl.guards.edits import NewPaths
 from airflow_handoff.hitl.guards.graph import Graph
-from airflow_handoff.server.exchanges import BufferedResponse, buffer_response, replay_body
+from airflow_handoff.server.exchanges import BufferedResponse, buffer_response, parse_json_object, replay_body
 from airflow_handoff.server.known_dags import KNOWN_DAGS, suppress_errors_without_approvals
 from airflow_handoff.server.middleware.guarded_call import GuardedCall
 from airflow_handoff.server.services.lists import approval_keys
@@ -89,12 +89,9 @@ async def _run_app(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> 
 
 async def _marks_success(request: Request) -> bool:
     """Return whether a request to update a Dag run sets its state to success."""
-    try:
-        content = await request.json()
-    except (ValueError, RecursionError):  # Airflow reports an invalid body.
-        return False
+    content = parse_json_object(await request.body())
     mask = request.query_params.getlist("update_mask")
-    return isinstance(content, dict) and content.get("state") == "success" and (not mask or "state" in mask)
+    return content.get("state") == "success" and (not mask or "state" in mask)
 
 
 class _Guard(GuardedCall):
@@ -223,9 +220,7 @@ async def _remove_denied_runs(
     async def add_errors(reply: BufferedResponse) -> None:
         content = reply.parse_json()
         content["update"]["errors"] += errors
-        reply = reply.copy_with_json(content)
-        await send({"type": "http.response.start", "status": reply.status, "headers": list(reply.headers)})
-        await send({"type": "http.response.body", "body": reply.body})
+        await reply.copy_with_json(content).send_to(send)
 
     if not errors:
         return receive, send

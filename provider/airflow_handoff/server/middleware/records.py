@@ -6,9 +6,8 @@ task state store.
 
 from __future__ import annotations
 
-import json
 import unicodedata
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from fastapi import HTTPException
 from starlette.concurrency import run_in_threadpool
@@ -20,7 +19,7 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries, keys
 from airflow_handoff._store import audit_log, dags, xcoms
 from airflow_handoff._store.records import TaskKey
-from airflow_handoff.server.exchanges import replay_body
+from airflow_handoff.server.exchanges import parse_json_object, replay_body
 from airflow_handoff.server.middleware.guarded_call import GuardedCall
 from airflow_handoff.server.services.lists import approval_keys
 
@@ -55,7 +54,7 @@ async def guard_record_changes(
     """Run *app* unless the request would change a protected record and its user is no Op."""
     request = Request(scope, receive)
     body = await request.body()
-    fields = _parse_fields(body)
+    fields = parse_json_object(body)
     if path.is_xcom and path.key is None:
         path = path._replace(key=str(fields.get("key") or ""))
     map_index = fields.get("map_index", request.query_params.get("map_index"))
@@ -65,14 +64,6 @@ async def guard_record_changes(
         await JSONResponse({"detail": error.detail}, error.status_code)(scope, receive, send)
         return
     await app(scope, replay_body(body, request), send)
-
-
-def _parse_fields(body: bytes) -> dict[str, Any]:
-    try:
-        content = json.loads(body)
-    except (ValueError, RecursionError):  # Airflow reports an invalid body.
-        return {}
-    return content if isinstance(content, dict) else {}
 
 
 def _parse_map_index(value: object) -> int:

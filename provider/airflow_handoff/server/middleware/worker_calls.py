@@ -28,6 +28,7 @@ from airflow_handoff.hitl.delivery.encoding import decode_json
 from airflow_handoff.hitl.delivery.revocations import decode_users_key
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange, replay_body, transform_response
+from airflow_handoff.server.middleware.fallback import FAILURE_MESSAGE
 from airflow_handoff.server.pages.request import stages
 from airflow_handoff.server.services import object_reads, request_files, unused_uploads
 from airflow_handoff.server.services.audit import recording
@@ -201,9 +202,7 @@ def _append_run_note(record: RequestRecord, value: object) -> None:
 def _build_retry_response(exchange: Exchange) -> BufferedResponse:
     """Make the worker retry. Airflow's own response would look as if nothing had been recorded."""
     log.exception("Could not serve %s for a worker", _get_xcom_key(exchange))
-    return exchange.response.copy_with_json(
-        {"detail": "The Handoff plugin failed. Check the API server log."}, 503
-    )
+    return exchange.response.copy_with_json({"detail": FAILURE_MESSAGE}, 503)
 
 
 def _get_xcom_key(exchange: Exchange) -> str:
