@@ -328,12 +328,9 @@ def _redirect_after_answer(
     subject = stored_request.question.subject
     sent = receipt.confirm_answer(stored_request, answer, read_browser_formats(request))
     notice = forms.build_notice_query(user, sent.title, sent.text, storage_key, page_url, run, subject)
-    if stored_request.state and stored_request.state.table:
+    if position is None or (stored_request.state and stored_request.state.table):
         Reviewer(user).release_request(stored_request)
         return RedirectResponse(join_query(page_url, position_query, notice), 303)
-    if position is None:
-        Reviewer(user).release_request(stored_request)
-        return RedirectResponse(join_query(page_url, notice), 303)
     # Choosing the next request ends the reservation of this one.
     if position.review:
         next_url = one_by_one.build_next_url(request, position, stored_request, is_awaited=False)
@@ -398,19 +395,6 @@ def _redirect_to_login(request: Request) -> Response:
     return response
 
 
-_ERROR_TITLES = {
-    401: "Session expired",
-    403: "Access denied",
-    404: "Not found",
-    410: "This link no longer works",
-}
-
-
-def _render_message(request: Request, status: int, text: str, **content: Any) -> Response:
-    title = _ERROR_TITLES.get(status, "Something went wrong")
-    return render_page(request, "message.html", status, title=title, text=text, **content)
-
-
 def _handle_api_error(request: Request, error: Any) -> Response:
     by_link = is_link_route(request.url.path)
     stored_request = None
@@ -421,7 +405,7 @@ def _handle_api_error(request: Request, error: Any) -> Response:
     unsent = failures.recover_input(request, stored_request)
     if request.method == "POST" and request.url.path.endswith("/answer"):
         current_url = f"{get_base_path(request)}/answer?{request.url.query}"
-    response = _render_message(
+    response = failures.render_message(
         request, error.status, error.detail, by_link=by_link, current=current_url, unsent=unsent
     )
     if error.retry_after is not None:
@@ -448,22 +432,24 @@ async def _handle_http_error(request: Request, error: Any) -> Response:
             with suppress(ApiError, HTTPException):
                 async with forms.open_form(request) as (form_data, _):
                     return _offer_login(request, form_data)
-        return _render_message(request, 401, "Nothing was sent. Log in again, and repeat your last step.")
+        return failures.render_message(
+            request, 401, "Nothing was sent. Log in again, and repeat your last step."
+        )
     if error.status_code == 404:
-        return _render_message(request, 404, "This page does not exist.")
-    response = _render_message(request, error.status_code, str(error.detail))
+        return failures.render_message(request, 404, "This page does not exist.")
+    response = failures.render_message(request, error.status_code, str(error.detail))
     response.headers.update(error.headers or {})
     return response
 
 
 async def _handle_invalid_url(request: Request, _error: Exception) -> Response:
     text = "This URL is incomplete. Open the request from a notification or from the inbox."
-    return _render_message(request, 400, text)
+    return failures.render_message(request, 400, text)
 
 
 async def _handle_unreadable_request(request: Request, error: Exception) -> Response:
     log.error("Could not load a request: %s", error)
-    return _render_message(request, 503, str(error), unsent=failures.recover_input(request))
+    return failures.render_message(request, 503, str(error), unsent=failures.recover_input(request))
 
 
 def build_pages_app() -> ASGIApp:

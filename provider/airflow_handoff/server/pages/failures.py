@@ -1,6 +1,8 @@
-"""The page for unexpected errors, and the input that every error page gives back."""
+"""The error page, and the input that it gives back."""
 
 from __future__ import annotations
+
+from typing import Any
 
 from fastapi import Request, Response
 
@@ -11,6 +13,19 @@ from airflow_handoff.server.pages.unsent.form_input import collect_unsent_input
 from airflow_handoff.server.pages.unsent.unsent_input import UnsentInput
 from airflow_handoff.server.scope import is_link_route
 from airflow_handoff.server.services.request import StoredRequest
+
+_ERROR_TITLES = {
+    401: "Session expired",
+    403: "Access denied",
+    404: "Not found",
+    410: "This link no longer works",
+}
+
+
+def render_message(request: Request, status: int, text: str, **content: Any) -> Response:
+    """Render the error page."""
+    title = _ERROR_TITLES.get(status, "Something went wrong")
+    return render_page(request, "message.html", status, title=title, text=text, **content)
 
 
 def recover_input(request: Request, stored_request: StoredRequest | None = None) -> UnsentInput:
@@ -32,12 +47,4 @@ def render_unexpected_error(request: Request, error: Exception) -> Response:
         "and to check the API server's log."
     )
     by_link = is_link_route(request.url.path)
-    return render_page(
-        request,
-        "message.html",
-        500,
-        title="Something went wrong",
-        text=text,
-        by_link=by_link,
-        unsent=recover_input(request),
-    )
+    return render_message(request, 500, text, by_link=by_link, unsent=recover_input(request))

@@ -310,12 +310,17 @@ def _allow_files(request: Request, token: str) -> None:
 
 
 def _render_link_page(
-    request: Request, stored_request: StoredRequest, link: VerifiedLink, status: int = 200, **content: Any
+    request: Request,
+    stored_request: StoredRequest,
+    link: VerifiedLink,
+    form_data: forms.FormData | None = None,
+    error: ApiError | None = None,
 ) -> Response:
+    status = error.status if error else 200
     if link.has_ended(stored_request):
-        if link.is_expired and not content:
+        if link.is_expired and form_data is None:
             status = 410
-        return _render_outcome_page(request, stored_request, link, status, **content)
+        return _render_outcome_page(request, stored_request, link, status, form_data=form_data, error=error)
     file_token = _get_link_keys().sign_file_token(link.token)
     page = view.build_page(
         stored_request,
@@ -327,7 +332,8 @@ def _render_link_page(
         token=link.token,
         file_url=f"{get_base_path(request)}/link/file?token={file_token}",
         multipart_action=f"{get_base_path(request)}/link?files={file_token}",
-        **content,
+        form_data=form_data,
+        error=error,
     )
     status = page.get("http_status", status)
     return render_page(
@@ -405,21 +411,13 @@ async def _process_form(
         )
     form_data, refusal = await file_inputs.store_files(link.user, stored_request.task_key, form_data, files)
     if refusal:
-        return await run_in_threadpool(
-            _render_link_page,
-            request,
-            stored_request,
-            link,
-            refusal.status,
-            form_data=form_data,
-            error=refusal,
-        )
+        return await run_in_threadpool(_render_link_page, request, stored_request, link, form_data, refusal)
     if "download" in form_data:
         download = await run_in_threadpool(downloads.serve_download, stored_request, form_data)
         if download is not None:
             return download
     if not is_answer:
-        return await run_in_threadpool(_render_link_page, request, stored_request, link, form_data=form_data)
+        return await run_in_threadpool(_render_link_page, request, stored_request, link, form_data)
     allowed_options = link.get_allowed_options(stored_request)
     try:
         chosen = list(forms.read_options(form_data, stored_request.question.options))
@@ -435,9 +433,7 @@ async def _process_form(
         if isinstance(error, form_input.ConfirmationRequired):
             await AnswerService.from_settings().check_unconfirmed(stored_request, error.submission)
         current_request = await run_in_threadpool(_load_request_for_form, link, form_data)
-        return await run_in_threadpool(
-            _render_link_page, request, current_request, link, error.status, form_data=form_data, error=error
-        )
+        return await run_in_threadpool(_render_link_page, request, current_request, link, form_data, error)
     return await run_in_threadpool(_render_confirmation, request, link, stored_request, submission)
 
 

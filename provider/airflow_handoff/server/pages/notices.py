@@ -34,6 +34,19 @@ class Notice(NamedTuple):
         return cls("good", confirmation["title"], confirmation["text"], link=link)
 
 
+class Retry(NamedTuple):
+    """The content of ``_retry.html``, which resubmits a delayed answer so that its user submits it once.
+
+    :param fields: The form to submit. It must have the markers of the question that the user saw, so that a
+        correction in the meantime is not approved, and the same values, so that the answer keeps its ticket.
+    """
+
+    title: str
+    reason: str
+    action: str
+    fields: Sequence[tuple[str, str]]
+
+
 _COLLEAGUE = Notice(
     "warning",
     "A colleague opened this request recently,",

@@ -49,12 +49,7 @@ def export(request: Request, user: User) -> Response:
         log.error("Could not write the temporary files of an export: %s", error)
         text = "The export failed because the API server cannot write temporary files."
         raise ApiError(503, f"{text} Ask an Airflow administrator to check its TMPDIR.") from None
-    name = _name_file(user, "xlsx")
-    return StreamingResponse(
-        itertools.chain([first_chunk], content),
-        media_type=_workbook.MEDIA_TYPE,
-        headers={"content-disposition": f'attachment; filename="{name}"'},
-    )
+    return _build_download(user, itertools.chain([first_chunk], content), "xlsx", _workbook.MEDIA_TYPE)
 
 
 @router.get("/history/export.csv")
@@ -62,17 +57,16 @@ def export_csv(request: Request, user: User) -> Response:
     """Download the rows of the workbook's first sheet."""
     content = _write_csv(user, lists.parse_history_query(request).filters)
     first_chunk = next(content)
-    name = _name_file(user, "csv")
-    return StreamingResponse(
-        itertools.chain([first_chunk], content),
-        media_type="text/csv",
-        headers={"content-disposition": f'attachment; filename="{name}"'},
-    )
+    return _build_download(user, itertools.chain([first_chunk], content), "csv", "text/csv")
 
 
-def _name_file(user: BaseUser, extension: str) -> str:
+def _build_download(
+    user: BaseUser, chunks: Iterable[str | bytes], extension: str, media_type: str
+) -> Response:
     content = "decisions" if apiserver.may_access(user, "GET", "AUDIT_LOG", None) else "my-answers"
-    return f"{content}-{datetime.now(UTC):%Y-%m-%d}.{extension}"
+    name = f"{content}-{datetime.now(UTC):%Y-%m-%d}.{extension}"
+    headers = {"content-disposition": f'attachment; filename="{name}"'}
+    return StreamingResponse(chunks, media_type=media_type, headers=headers)
 
 
 def _write_csv(user: BaseUser, filters: RequestFilters) -> Iterator[str]:

@@ -30,13 +30,13 @@ from airflow_handoff.server.pages.html import (
 from airflow_handoff.server.pages.inbox.list_query import ListQuery
 from airflow_handoff.server.pages.inbox.previews import describe_table
 from airflow_handoff.server.pages.localization import read_browser_formats
-from airflow_handoff.server.pages.request.earlier_question import describe_question
 from airflow_handoff.server.pages.request.timeline import (
     ASKED_AGAIN,
     NOT_COUNTED,
     TimelineEntry,
     convert_log_entry,
     describe_logged_action,
+    describe_question,
     list_earlier_timeouts,
     sort_by_time,
 )

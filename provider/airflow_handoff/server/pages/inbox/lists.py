@@ -34,8 +34,7 @@ from airflow_handoff.server.pages.inbox.columns import choose_columns, describe_
 from airflow_handoff.server.pages.inbox.history import iter_history_rows as history_rows
 from airflow_handoff.server.pages.inbox.list_query import ORDERS, ListQuery, parse_list_query
 from airflow_handoff.server.pages.localization import read_browser_formats
-from airflow_handoff.server.pages.notices import Notice
-from airflow_handoff.server.pages.request.retry import Retry
+from airflow_handoff.server.pages.notices import Notice, Retry
 from airflow_handoff.server.pages.task_facts import describe_task_result, read_requester_names
 from airflow_handoff.server.pages.unsent.unsent_input import read_unsent_input
 from airflow_handoff.server.services.answers.validation import find_restriction

@@ -74,7 +74,7 @@ class Control:
     is_secret: bool = False
 
     def __post_init__(self) -> None:
-        self.texts = self._format_initial_texts()
+        self.texts = self.initial_texts
 
     @property
     def widget(self) -> str:
@@ -98,14 +98,14 @@ class Control:
         schema = self.kind.schema
         if schema.get("format") == "multiline" or schema.get("maxLength", 0) > _LONG_TEXT_CHARS:
             return True
-        text = self._format_initial_texts()[0]
+        text = self.initial_texts[0]
         if self.is_comment or "\n" in text:
             return True
         return self._is_free_text and self._has_several_sentences
 
     @functools.cached_property  # Templates read the widget many times.
     def _has_several_sentences(self) -> bool:
-        return has_several_sentences(self._format_initial_texts()[0])
+        return has_several_sentences(self.initial_texts[0])
 
     @property
     def hint(self) -> str:
@@ -185,11 +185,6 @@ class Control:
         return self.widget in ("boolean", "choices")
 
     @property
-    def initial_texts(self) -> list[str]:
-        """The content before the user's changes."""
-        return self._format_initial_texts()
-
-    @property
     def masked_texts(self) -> list[str]:
         """The content for a message."""
         if self.is_secret:
@@ -199,7 +194,7 @@ class Control:
     @property
     def touched(self) -> bool:
         """Whether the content differs from what was rendered."""
-        return self.texts != self._format_initial_texts()
+        return self.texts != self.initial_texts
 
     @property
     def blank(self) -> bool:
@@ -255,7 +250,9 @@ class Control:
         elif old.touched and old.texts != self.texts:
             yield describe_conflict(self.label, old.masked_texts, self.masked_texts)
 
-    def _format_initial_texts(self) -> list[str]:
+    @property
+    def initial_texts(self) -> list[str]:
+        """The content before the user's changes."""
         if self.kind.control == "boolean":
             return ["true"] if self.current else []
         return [normalize_newlines(self.kind.format_for_input(self.current, self.formats))]
@@ -301,9 +298,11 @@ class ScalarListControl(Control):
     @property
     def touched(self) -> bool:
         """Whether the content differs. Browsers submit checkboxes in the order of the page."""
-        return set(self.texts) != set(self._format_initial_texts())
+        return set(self.texts) != set(self.initial_texts)
 
-    def _format_initial_texts(self) -> list[str]:
+    @property
+    def initial_texts(self) -> list[str]:
+        """The content before the user's changes."""
         items = [self.kind.item_type.format_for_input(item, self.formats) for item in self.current or ()]
         return items if self.widget == "choices" else ["\n".join(items)]
 

@@ -72,10 +72,7 @@ def _is_pdf_with_leading_bytes(data: bytes, name: str) -> bool:
 
 
 def serve_attachment(
-    request: StoredRequest,
-    sha256: str,
-    request_headers: Mapping[str, str],
-    user: BaseUser | SignedUser | None = None,
+    request: StoredRequest, sha256: str, request_headers: Mapping[str, str], user: BaseUser | SignedUser
 ) -> Response:
     """Return an attachment for display, or as a download if it has another type.
 
@@ -84,7 +81,7 @@ def serve_attachment(
     :param user: Who may also open the files that they have uploaded, but not sent.
     """
     attachments = [*content.read_request_files(request).attachments, *request.list_replaced_uploads()]
-    if user is not None and all(file.sha256 != sha256 for file in attachments):
+    if all(file.sha256 != sha256 for file in attachments):
         attachments += own_uploads.read_openable_uploads(request, user)
     file = next((file for file in attachments if file.sha256 == sha256), None)
     if file is None:

@@ -6,7 +6,7 @@ import functools
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pydantic import AwareDatetime, TypeAdapter, ValidationError
 
@@ -31,7 +31,6 @@ from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables.correction import CorrectionText
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.server.models import TimelineEvent
-from airflow_handoff.server.pages.request.earlier_question import EarlierQuestion, describe_question
 from airflow_handoff.server.pages.table.index import load_table
 from airflow_handoff.server.pages.task_facts import read_requester_name
 from airflow_handoff.server.services.audit import corrected_cells, effects, questions, reading, snapshots
@@ -59,6 +58,29 @@ _NOT_SAVED = "not saved"
 _WITHHELD_MESSAGE = (
     "Other users' comments and changes in earlier requests require permission to read audit logs."
 )
+
+
+class EarlierQuestion(NamedTuple):
+    """A question as the audit log has it. *body* and *shown_values* are Markdown."""
+
+    subject: str
+    body: str
+    shown_values: str
+    is_truncated: bool
+
+
+def describe_question(
+    answer: kinds.Decision, formats: Formats, *, shows_input: bool
+) -> EarlierQuestion | None:
+    """Describe the question of an answer.
+
+    :param shows_input: Whether the reader may see what that user has entered, which the values include.
+    """
+    snapshot = snapshots.get_entry_snapshot(answer)
+    if snapshot is None:
+        return None
+    values = snapshots.render_values_as_markdown(snapshot, formats) if shows_input else ""
+    return EarlierQuestion(snapshot.subject, snapshots.get_description(snapshot), values, snapshot.truncated)
 
 
 @dataclass(frozen=True)
@@ -267,15 +289,15 @@ class _AnswerList:
         )
 
 
-def _list_reminders(request: StoredRequest, outcome: Outcome) -> list[TimelineEntry]:
+def _read_times(outcome: Outcome, name: str) -> list[datetime]:
     try:
-        times = (
-            request.state.reminded_at
-            if request.state
-            else _TIMES.validate_python(outcome.get("reminded_at", ()))
-        )
+        return _TIMES.validate_python(outcome.get(name, ()))
     except ValidationError:
         return []
+
+
+def _list_reminders(request: StoredRequest, outcome: Outcome) -> list[TimelineEntry]:
+    times = request.state.reminded_at if request.state else _read_times(outcome, "reminded_at")
     if len(times) > _MAX_SEPARATE_REMINDERS:
         return [TimelineEntry(times[-1], "Airflow", f"sent {len(times)} reminders", earlier_times=times[:-1])]
     return [TimelineEntry(sent_at, "Airflow", "sent a reminder") for sent_at in times]
@@ -284,10 +306,7 @@ def _list_reminders(request: StoredRequest, outcome: Outcome) -> list[TimelineEn
 def _list_escalations(request: StoredRequest, outcome: Outcome) -> list[TimelineEntry]:
     state = request.state
     if state is None:
-        try:
-            times = _TIMES.validate_python(outcome.get("escalated_at", ()))
-        except ValidationError:
-            return []
+        times = _read_times(outcome, "escalated_at")
     elif request.is_pending:
         times = list_escalation_times(state, compute_escalation_level(state, datetime.now(UTC)))
     else:

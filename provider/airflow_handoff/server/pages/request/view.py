@@ -32,7 +32,7 @@ from airflow_handoff.hitl.verdict import Counted
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms, users
 from airflow_handoff.server.pages.html import build_page_query, render_markdown
-from airflow_handoff.server.pages.notices import Notice
+from airflow_handoff.server.pages.notices import Notice, Retry
 from airflow_handoff.server.pages.request import (
     asked_again,
     attachments,
@@ -45,7 +45,6 @@ from airflow_handoff.server.pages.request import (
     timeline,
 )
 from airflow_handoff.server.pages.request.refusals import mark_fields
-from airflow_handoff.server.pages.request.retry import Retry
 from airflow_handoff.server.pages.table import actions, corrections, index, summary
 from airflow_handoff.server.pages.table.grid import Grid
 from airflow_handoff.server.pages.task_facts import describe_task_result, read_requester_name

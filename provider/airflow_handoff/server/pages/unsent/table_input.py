@@ -7,7 +7,7 @@ saw, so that it can be compared with another approver's correction.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
 from airflow_handoff._utils.text import capitalize_first
@@ -95,11 +95,7 @@ class UnsentEdits:
         if fields is None:
             raise ApiError(403, "This page has expired, and its changes were not saved. Reload it.")
         page_draft = cls(**fields)
-        draft = cls(page_draft.cells, page_draft.excluded, page_draft.included)
-        draft.replaced_cells = page_draft.replaced_cells
-        draft.replaced_reasons = page_draft.replaced_reasons
-        draft.row_names = page_draft.row_names
-        draft.columns = page_draft.columns
+        draft = replace(page_draft, controls={}, checkboxes=[], reasons={})
         # A page that is still loading lacks its last rows, whose checkboxes would count as not checked.
         is_partial = form_data.getlist("grid") == ["start"]
         for name, (key, column, displayed_texts) in page_draft.controls.items():
