@@ -23,6 +23,7 @@ from airflow_handoff.hitl.question import FormField, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.task_rules import TaskRules
 from airflow_handoff.server.services.request import StoredRequest, is_handled_by_handoff
+from airflow_handoff.server.services.users import identity
 
 _UUID = re.compile(r"[0-9a-f-]{36}")
 _ANSWER_OR_CLEAR = "Answer it first, or clear it after the switch."
@@ -142,8 +143,5 @@ def _resolve_assignees(state: RequestState) -> list[Respondent]:
 
 
 def _find_account(user: Respondent) -> Respondent | None:
-    try:
-        account = accounts.load_active_user(user.id, user.name)
-    except accounts.AccountNotFound:
-        return None
+    account = identity.find_account(user)
     return None if account is None else Respondent(id=account.get_id(), name=account.get_name())

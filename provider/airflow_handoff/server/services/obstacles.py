@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Literal
 
 from pydantic import Field
 
 from airflow_handoff._utils.text import abbreviate_names
-from airflow_handoff.hitl.approvers import join_with_and
+from airflow_handoff.hitl.approvers import compute_escalation_level, join_with_and, list_users_at_level
+from airflow_handoff.hitl.policy import needed_approvals
 from airflow_handoff.hitl.presentation.checklist import NameFormatter
-from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.hitl.question import APPROVE, Respondent, Vote
+from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.votes import has_quorum
 from airflow_handoff.server.models import Obstacle
-from airflow_handoff.server.services import quorum
 from airflow_handoff.server.services.outlook import Outlook
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.users.availability import Availability
@@ -131,7 +133,7 @@ def check_assignees(
         are_inactive = all(map(availability.is_inactive, assignees))
         title = "No active assignee" if are_inactive else "No assignee may answer"
         code, problem, users = "no_assignee", "Nobody can answer now", assignees
-    elif state and (voters := quorum.find_missing_voters(state, can_answer)):
+    elif state and (voters := _find_missing_voters(state, can_answer)):
         title = "Quorum cannot be met"
         code, problem, users = "no_quorum", "This request cannot get enough approvals", tuple(voters)
     else:
@@ -140,6 +142,42 @@ def check_assignees(
     names = join_with_and([format_name(user.name) for user in users])
     explanation = f"{problem}, because {names} cannot answer. {remedy}"
     return Hold(code=code, title=title, detail=detail, remedy=remedy, explanation=explanation)
+
+
+def _find_missing_voters(state: RequestState, can_answer: Callable[[Respondent], bool]) -> list[Respondent]:
+    """Return the assignees who cannot answer, if the quorum is out of reach without them."""
+    rules = state.policy
+    if rules is None or needed_approvals(rules) <= 1:
+        return []
+    now = datetime.now(UTC)
+    level = compute_escalation_level(state, now)
+    current_assignees = list_users_at_level(rules, level)
+    if not current_assignees:
+        return []
+    delegations = [
+        delegation for delegation in (*state.delegations, *state.reassignments) if now < delegation.until
+    ]
+
+    def can_vote(slot: Respondent) -> bool:
+        delegates = (
+            delegation.receiver for delegation in delegations if delegation.delegator in slot.known_by
+        )
+        return can_answer(slot) or any(can_answer(Respondent.from_value(name)) for name in delegates)
+
+    approvals = [vote for vote in state.votes if vote.approved]
+    later_assignees = [user for step in rules.levels[level:] for user in step.people]
+    eligible_users = rules.able((*current_assignees, *later_assignees))
+    approvers = [vote.counts_for for vote in approvals]
+    slots = [user for user in eligible_users if not user.is_one_of(approvers)]
+    missing_voters = []
+    for slot in slots:
+        if not can_vote(slot):
+            missing_voters.append(slot)
+            continue
+        approvals.append(Vote(chosen_options=(APPROVE,), respondent=slot))
+        if has_quorum(rules, approvals):
+            return []
+    return missing_voters
 
 
 def _explain_users(users: Sequence[Respondent], availability: Availability) -> str:

@@ -41,7 +41,7 @@ from airflow_handoff.hitl.verdict import (
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.lists import approval_keys
 
-_FINISHED_STATES = frozenset({"success", "failed", "skipped", "upstream_failed", "removed"})
+FINISHED_STATES = frozenset({"success", "failed", "skipped", "upstream_failed", "removed"})
 #: The states that a suspended task passes through when it resumes.
 _RESUMING_STATES = frozenset({"scheduled", "queued", "running"})
 
@@ -156,7 +156,7 @@ class StoredRequest:
         """The current status."""
         record = self.record
         row = self.record.row
-        if record.state in _FINISHED_STATES:
+        if record.state in FINISHED_STATES:
             return RequestStatus.OVER
         if row is None:
             return RequestStatus.NOT_ASKED

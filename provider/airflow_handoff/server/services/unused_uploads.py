@@ -15,6 +15,7 @@ from airflow_handoff._store.records import TaskKey
 from airflow_handoff.compat import settings
 from airflow_handoff.hitl.uploads import find_uploads
 from airflow_handoff.server.services.audit import submitted_values
+from airflow_handoff.server.services.request import FINISHED_STATES
 from airflow_handoff.server.services.tasks.past_events import find_unanswered_tickets
 
 log = logging.getLogger(__name__)
@@ -23,7 +24,6 @@ _POOL = ReadPool()
 #: The removal goes on after this time, but a worker must not wait for it.
 _WAIT_SECONDS = 2.0
 _MAX_ENTRIES = 5_000
-_FINISHED_STATES = ("success", "failed", "skipped", "upstream_failed", "removed")
 _Uploads = list[LogEntry[entries.Uploaded]]
 
 
@@ -76,7 +76,7 @@ def _iter_doubts(upload: LogEntry[entries.Uploaded], closing: TaskKey | None) ->
     """Yield whether each kind of answer that does not show its files may name the upload."""
     if closing is None or upload.task_key[:4] != closing[:4]:
         record = records.read_request(*upload.task_key)
-        yield record is None or record.state not in _FINISHED_STATES
+        yield record is None or record.state not in FINISHED_STATES
     log_entries = audit_log.read_task_entries([upload.task], [Event.ANSWER, Event.TICKET])
     yield bool(audit_log.filter_by_kind(log_entries, entries.Unreadable))
     yield any(ticket.owner == upload.owner for ticket in find_unanswered_tickets(log_entries))

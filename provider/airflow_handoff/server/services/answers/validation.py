@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries, keys
-from airflow_handoff._store import audit_log, sql
+from airflow_handoff._store import sql
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.approvers import find_early_vote, list_assignees_and_delegates
 from airflow_handoff.hitl.delivery.links import build_required_actions_url
@@ -35,6 +35,7 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.answers import own_uploads, shown_question, tables
 from airflow_handoff.server.services.answers.attachments import AttachmentCheck
 from airflow_handoff.server.services.answers.shown_question import ShownQuestion
+from airflow_handoff.server.services.audit import reading
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.users.access import Access, Denial, Viewer
 from airflow_handoff.server.services.users.identity import SignedUser, to_respondent
@@ -176,19 +177,9 @@ def _has_timed_out(request: StoredRequest) -> bool:
     record = request.record
     if request.status is not RequestStatus.OVER or record.row is None or record.row.responded_at:
         return False
-    outcomes = audit_log.read_entries(
-        [keys.Event.OUTCOME],
-        dag_ids=[record.dag_id],
-        since=record.row.created_at,
-        limit=100,
-        run_id=record.run_id,
-        task_id=record.task_id,
-        map_index=record.map_index,
-    )
-    return any(
-        entry.details.ti_id == record.ti_id and entry.details.timedout
-        for entry in audit_log.filter_by_kind(outcomes, entries.Outcome)
-    )
+    task_key = record.task_key._replace(iteration=None)
+    outcomes = reading.read_entries_by_kind(task_key, entries.Outcome, limit=100, since=record.row.created_at)
+    return any(entry.details.ti_id == record.ti_id and entry.details.timedout for entry in outcomes)
 
 
 def require_possible_respondent(request: StoredRequest, submission: Submission) -> None:
@@ -330,16 +321,7 @@ def _was_open_at(request: StoredRequest, asked_at: datetime) -> bool:
     earlier_vote_times = [vote.responded_at for vote in state.earlier if vote.responded_at]
     if asked_at < max([keys.decode_earliest_creation_time([record.ti_id]), *earlier_vote_times]):
         return False  # It is from an earlier attempt or round.
-    answers = audit_log.read_entries(
-        [keys.Event.ANSWER],
-        dag_ids=[record.dag_id],
-        since=asked_at,
-        limit=5_000,
-        run_id=record.run_id,
-        task_id=record.task_id,
-        map_index=record.map_index,
-        iteration=record.iteration,
-    )
+    answers = reading.read_entries(record.task_key, keys.Event.ANSWER, limit=5_000, since=asked_at)
     digest = request.digest
     return bool(answers) and all(
         isinstance(entry.details, entries.Answer) and entry.details.digest == digest for entry in answers

@@ -201,7 +201,7 @@ def record_request(record: RequestRecord) -> None:
         return
     request = StoredRequest(record, state=None)
     details = entries.Requested()
-    _add_context(details, record, _build_snapshot_if_enabled(request, request.question, {}))
+    _add_context(details, record, _build_snapshot_if_enabled(request, request.question))
     audit_log.append_entry(details, record, "handoff")
 
 
@@ -306,7 +306,7 @@ def add_voters_and_snapshot(details: C, request: StoredRequest) -> C:
     ]
     snapshot = None
     if state or request.record.row:
-        snapshot = _build_snapshot_if_enabled(StoredRequest(request.record, state), request.question, {})
+        snapshot = _build_snapshot_if_enabled(StoredRequest(request.record, state), request.question)
     _add_context(details, request.record, snapshot)
     return details
 
@@ -340,12 +340,10 @@ def _get_result_and_attachments(state: RequestState | None) -> tuple[ShownResult
     return state.result, state.attachments
 
 
-def _build_snapshot_if_enabled(
-    request: StoredRequest, question: Question, values: Mapping[str, Any]
-) -> entries.Snapshot | None:
+def _build_snapshot_if_enabled(request: StoredRequest, question: Question) -> entries.Snapshot | None:
     if not settings.get_boolean("audit_snapshots"):
         return None
-    return snapshots.build_snapshot(request, question, values, *_get_result_and_attachments(request.state))
+    return snapshots.build_snapshot(request, question, {}, *_get_result_and_attachments(request.state))
 
 
 def _add_context(

@@ -235,14 +235,6 @@ def _replace_values(snapshot: Snapshot, content: bytes) -> Snapshot:
     return full_snapshot
 
 
-def get_row_files(snapshot: Snapshot) -> dict[str, File]:
-    """Return the ``proposed``, ``before`` and ``released`` files of a snapshot's table."""
-    if (table := snapshot.table) is None:
-        return {}
-    files_by_role = {"proposed": table.proposed, "before": table.before, "released": table.released}
-    return {name: from_stored_file(file) for name, file in files_by_role.items() if file}
-
-
 def list_files(snapshot: Snapshot | None, *, is_released: bool = True) -> list[File]:
     """List the files of a snapshot.
 
@@ -275,8 +267,10 @@ def read_released_tables(source: RequestRecord | TaskKey, snapshot: Snapshot) ->
 
 def parse_file_tables(snapshot: Snapshot, file: File, content: bytes) -> list[AuditTable]:
     """Return the lists of rows in one of a snapshot's files."""
-    if snapshot.table and file in get_row_files(snapshot).values():
-        return [_parse_table(snapshot.table, content)]
+    if table := snapshot.table:
+        row_files = filter(None, (table.proposed, table.before, table.released))
+        if file in map(from_stored_file, row_files):
+            return [_parse_table(table, content)]
     if to_stored_file(file) in (snapshot.file, snapshot.attached_values):
         return find_tables(_replace_values(snapshot, content))
     return []
