@@ -53,7 +53,7 @@ def fetch_pages(
     client: HandoffClient,
     *,
     warn: Callable[[str], object],
-    export_metadata: dict[str, Any] | None = None,
+    export_metadata: dict[str, Any],
     map_index: int | None = None,
     **filters: Any,
 ) -> Iterator[Page]:
@@ -84,8 +84,7 @@ def fetch_pages(
             has_warned = True
         for text in page.get("incomplete") or ():
             warn(text)
-        if export_metadata is not None:
-            export_metadata |= {name: page.get(name) for name in ("user", "oldest")}
+        export_metadata |= {name: page.get(name) for name in ("user", "oldest")}
         yield [entry for entry in entries if map_index in (None, entry.get("map_index"))]
         position = {"cursor": page.get("next_cursor")}
 

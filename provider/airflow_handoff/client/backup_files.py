@@ -34,12 +34,8 @@ class _FileSources:
     parts: dict[int, Path] = field(default_factory=dict)
 
     def list_names(self) -> list[tuple[str, RequestRef]]:
-        names_and_requests = []
-        for ref, names in self.names.items():
-            names_and_requests += [(name, ref) for name in sorted(names)]
-        if not names_and_requests:
-            return [("(unnamed)", ref) for ref in self.names]
-        return names_and_requests
+        names_and_requests = [(name, ref) for ref, names in self.names.items() for name in sorted(names)]
+        return names_and_requests or [("(unnamed)", ref) for ref in self.names]
 
 
 class FileCollector:

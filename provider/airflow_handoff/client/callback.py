@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from typing import BinaryIO
+from typing import Any, BinaryIO
 
 import click
 
@@ -16,7 +16,6 @@ from airflow_handoff.client.cli import (
     print_result,
 )
 from airflow_handoff.client.errors import InvalidUse
-from airflow_handoff.client.posting import send_callback
 from airflow_handoff.client.profile import URL_VARIABLE, Connection, resolve_connection
 
 #: The environment variable for a callback's signing secret, which replaces a login.
@@ -59,12 +58,8 @@ def callback(
     callback_key: str,
     data: BinaryIO | None,
     status: str,
-    message: str | None,
-    dag_id: str | None,
-    map_index: int | None,
-    iteration: int | None,
-    idempotency_key: str | None,
     as_json: bool,
+    **options: Any,
 ) -> None:
     """Send a callback to a waiting task.
 
@@ -83,22 +78,9 @@ def callback(
         connection = Connection(base_url, token="")  # The signature replaces the token.
     else:
         connection = resolve_connection(url, token, profile)
-    if map_index is None:
-        map_index = -1
     with create_client(connection) as client:
-        result = client.run(
-            send_callback(
-                run_id,
-                callback_key,
-                payload=payload,
-                status=status,
-                message=message,
-                dag_id=dag_id,
-                map_index=map_index,
-                iteration=iteration,
-                idempotency_key=idempotency_key,
-                secret=secret,
-            )
+        result = client.call_back(
+            run_id, callback_key, payload=payload, status=status, secret=secret, **options
         )
     summary = f"Sent {status} callback to {result.get('dag_id')}/{run_id}/{callback_key}."
     if result.get("held"):

@@ -92,7 +92,7 @@ class HttpResponse:
 Operation = Generator["Call | Pause", "HttpResponse | ServerUnreachable | None", T]
 
 
-def send_call(call: Call) -> Operation[Any]:
+def send_call(call: Call) -> Operation[dict[str, Any]]:
     """Make one call and return its body, a JSON object.
 
     :raises ClientError: A subclass that corresponds to the HTTP status.
@@ -102,7 +102,7 @@ def send_call(call: Call) -> Operation[Any]:
         raise reply
     if reply is None:  # pragma: no cover - a driver that breaks the protocol
         raise TypeError("the driver sent no reply")
-    if 200 <= reply.status < 300 and isinstance(reply.body, Mapping):
+    if 200 <= reply.status < 300 and isinstance(reply.body, dict):
         return reply.body
     # For an unknown path, Airflow serves its UI (GET) or returns 405 (other methods).
     if reply.status in (200, 405) and call.path.startswith("/handoff/"):
@@ -270,12 +270,10 @@ def list_pending_requests(
     dag_id: str = "~",
     run_id: str = "~",
     user: str | None = None,
-    is_mine: Callable[[Request], bool] | None = None,
 ) -> Operation[list[Request]]:
     """List pending requests, oldest first.
 
     :param user: Include only requests that are unassigned or assigned to this user ID or name.
-    :param is_mine: Include only requests that satisfy this predicate.
     """
     requests = None
     if set(filters or ()) <= {"task_id"}:  # Only Airflow's slower endpoint has the other filters.
@@ -289,8 +287,6 @@ def list_pending_requests(
     requests = [request for request in requests if request.waiting]
     if user is not None:
         requests = [request for request in requests if request.open_to(user)]
-    if is_mine is not None:
-        requests = [request for request in requests if is_mine(request)]
     return requests
 
 
@@ -353,8 +349,7 @@ def _is_not_asked(error: RequestNotFound) -> bool:
 
 def build_request_path(ref: RequestRef) -> str:
     """Return the path of a request in Handoff's API."""
-    dag, run, task = (quote(part, safe="") for part in (ref.dag_id, ref.run_id, ref.task_id))
-    return f"/handoff/v1/dags/{dag}/runs/{run}/requests/{task}"
+    return f"{build_run_path(ref.run_id, ref.dag_id)}/requests/{quote(ref.task_id, safe='')}"
 
 
 def list_files(ref: RequestRef, try_number: int | None = None) -> Operation[list[dict[str, Any]]]:
@@ -382,8 +377,6 @@ def answer_request(
     final: bool = False,
     try_number: int | None = None,
     digest: str | None = None,
-    retry_timeout: float = RETRY_TIMEOUT_SECONDS,
-    clock: Callable[[], float] = time.monotonic,
 ) -> Operation[dict[str, Any]]:
     """Answer a request through Airflow's endpoint.
 
@@ -393,7 +386,6 @@ def answer_request(
     :param final: Whether a rejection ends the review instead of starting another round.
     :param try_number: The expected attempt.
     :param digest: The expected question digest. Requires the plugin.
-    :param retry_timeout: Seconds for which to retry while the task is not ready.
     :raises NotOpen: If the request is closed or does not match *try_number* or *digest*.
     """
     form = dict(params_input or {})
@@ -414,26 +406,22 @@ def answer_request(
     payload = {"chosen_options": list(options), "params_input": form}
     call = Call("PATCH", ref.path, request.region if request else {}, json=payload, headers=headers)
     if request is not None and form and request.form and form.keys() != request.form.keys():
-        return (yield from _send_partial_answer(call, request, retry_timeout, clock))
-    body: dict[str, Any] = yield from _send_with_retries(call, retry_timeout, clock)
-    return body
+        return (yield from _send_partial_answer(call, request))
+    return (yield from _send_with_retries(call))
 
 
-def _send_partial_answer(
-    call: Call, request: Request, retry_timeout: float, clock: Callable[[], float]
-) -> Operation[dict[str, Any]]:
+def _send_partial_answer(call: Call, request: Request) -> Operation[dict[str, Any]]:
     """Send an answer whose fields differ from the form's, and complete it if the server requires that."""
     if request.handoff is None:
         call = _complete_answer(call, request)
     try:
-        body: dict[str, Any] = yield from _send_with_retries(call, retry_timeout, clock)
+        return (yield from _send_with_retries(call))
     except AnswerRejected as error:
         # Handoff gives reasons. Without its guard, Airflow 3.4.1 refuses a form with only some of its fields.
         is_refused_by_airflow = isinstance(error.body, Mapping) and error.body == {"detail": error.detail}
         if request.handoff is None or not is_refused_by_airflow:
             raise
-        body = yield from _send_with_retries(_complete_answer(call, request), retry_timeout, clock)
-    return body
+        return (yield from _send_with_retries(_complete_answer(call, request)))
 
 
 def _complete_answer(call: Call, request: Request) -> Call:
@@ -582,13 +570,12 @@ def decide_by_key(
     path = f"{build_run_path(run_id, dag_id)}/approve/{quote(approval_key, safe='')}"
     instance = {"map_index": map_index, "iteration": iteration}
     params = {name: value for name, value in instance.items() if value is not None}
-    body: dict[str, Any] = yield from _send_with_retries(
-        Call("POST", path, params, payload), retry_timeout, clock
-    )
-    return body
+    return (yield from _send_with_retries(Call("POST", path, params, payload), retry_timeout, clock))
 
 
-def _send_with_retries(call: Call, retry_timeout: float, clock: Callable[[], float]) -> Operation[Any]:
+def _send_with_retries(
+    call: Call, retry_timeout: float = RETRY_TIMEOUT_SECONDS, clock: Callable[[], float] = time.monotonic
+) -> Operation[dict[str, Any]]:
     """Send an answer, retrying while the server reports that the task is not ready."""
     deadline = clock() + retry_timeout
     while True:
@@ -625,8 +612,7 @@ def build_run_path(run_id: str, dag_id: str | None = None) -> str:
 
 def fetch_run_status(run_id: str, dag_id: str | None = None) -> Operation[dict[str, Any]]:
     """Return the status of a Dag run."""
-    body: dict[str, Any] = yield from send_call(Call("GET", build_run_path(run_id, dag_id)))
-    return body
+    return send_call(Call("GET", build_run_path(run_id, dag_id)))
 
 
 def wait_for_run(

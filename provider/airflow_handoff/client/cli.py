@@ -164,9 +164,10 @@ def pending(
 
         def fetch_requests() -> list[Request]:
             scope = {"dag_id": dag_id, "run_id": run_id}
-            if not answered:
-                return client.run(calls.list_pending_requests(filters, **scope, is_mine=is_mine))
-            operation = calls.list_requests({"response_received": "true", **filters}, **scope)
+            if answered:
+                operation = calls.list_requests({"response_received": "true", **filters}, **scope)
+            else:
+                operation = calls.list_pending_requests(filters, **scope)
             return [request for request in client.run(operation) if is_mine(request)]
 
         if watch:

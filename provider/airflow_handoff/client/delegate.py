@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from datetime import date
 from typing import Any
-from urllib.parse import quote
 
 import click
 
@@ -14,7 +13,7 @@ from airflow_handoff.client.calls import (
     NO_ENDPOINTS_MESSAGE,
     Call,
     Operation,
-    build_run_path,
+    build_request_path,
     require_field,
     send_call,
 )
@@ -40,41 +39,10 @@ def list_delegations() -> Operation[list[dict[str, Any]]]:
     return [dict(entry) for entry in require_field(page, "delegations", list) if isinstance(entry, Mapping)]
 
 
-def _build_body(delegator: str | None, receiver: str) -> dict[str, str]:
-    if delegator:
-        return {"from": delegator, "to": receiver}
-    return {"to": receiver}
-
-
-def create_delegation(
-    delegator: str | None, receiver: str, until: str, start: str | None = None
-) -> Operation[dict[str, Any]]:
-    """Delegate from *delegator*, who defaults to the caller, to *receiver*."""
-    body = _build_body(delegator, receiver)
-    body["until"] = until
-    if start:
-        body["start"] = start
-    result = yield from send_call(Call("POST", DELEGATIONS_PATH, json=body))
-    return dict(result)
-
-
-def revoke_delegation(delegator: str | None, receiver: str) -> Operation[dict[str, Any]]:
-    """Revoke a delegation."""
-    body = _build_body(delegator, receiver)
-    result = yield from send_call(Call("POST", f"{DELEGATIONS_PATH}/end", json=body))
-    return dict(result)
-
-
-def reassign_request(
-    ref: RequestRef, delegator: str | None, receiver: str, note: str
-) -> Operation[dict[str, Any]]:
-    """Reassign a request from *delegator*, who defaults to the caller, to *receiver*."""
-    body = _build_body(delegator, receiver)
-    if note:
-        body["note"] = note
-    path = f"{build_run_path(ref.run_id, ref.dag_id)}/requests/{quote(ref.task_id, safe='')}"
-    result = yield from send_call(Call("POST", f"{path}/hand-over", params=ref.instance, json=body))
-    return dict(result)
+def _build_body(delegator: str | None, receiver: str, **optional: str | None) -> dict[str, str]:
+    """Omit the fields that are not set. The delegator then defaults to the caller."""
+    fields = {"from": delegator, **optional}
+    return {"to": receiver} | {name: value for name, value in fields.items() if value}
 
 
 @click.command(
@@ -123,12 +91,12 @@ def delegate(
         is_revocation = revoke and until is None and not start
         if receiver is None or not (is_creation or is_revocation):
             raise InvalidUse("Specify --to USER --until TIME, --to USER --revoke, or --list.")
+        body = _build_body(delegator, receiver, until=until, start=start)
         if revoke:
-            result = client.run(revoke_delegation(delegator, receiver))
+            result = client.run(send_call(Call("POST", f"{DELEGATIONS_PATH}/end", json=body)))
             summary = f"{receiver} can no longer answer for {delegator or 'you'}"
         else:
-            assert until is not None  # noqa: S101 - checked above
-            result = client.run(create_delegation(delegator, receiver, until, start))
+            result = client.run(send_call(Call("POST", DELEGATIONS_PATH, json=body)))
             delegation = result.get("delegation") or {}
             summary = f"{receiver} can answer for {delegation.get('from')} {_format_period(delegation)}"
             _warn_if_unverified(result, receiver, f"run `handoff delegate --to {receiver} --revoke`")
@@ -195,8 +163,11 @@ def reassign(
     to the original assignee.
     """
     ref = RequestRef.parse(request_name)
+    body = _build_body(delegator, receiver, note=note)
     with create_client(connection) as client:
-        result = client.run(reassign_request(ref, delegator, receiver, note))
+        result = client.run(
+            send_call(Call("POST", f"{build_request_path(ref)}/hand-over", ref.instance, body))
+        )
     _warn_if_unverified(result, receiver, "run the command again with the correct name")
     summary = f"Reassigned {ref} from {result.get('from')} to {result.get('to')}."
     if result.get("from") == result.get("to"):

@@ -7,7 +7,7 @@ import time
 from typing import Any
 from urllib.parse import quote
 
-from airflow_handoff.client.calls import Call, Operation, send_call
+from airflow_handoff.client.calls import Call, Operation, build_run_path, send_call
 
 
 def send_callback(
@@ -18,7 +18,7 @@ def send_callback(
     status: str = "success",
     message: str | None = None,
     dag_id: str | None = None,
-    map_index: int = -1,
+    map_index: int | None = None,
     iteration: int | None = None,
     idempotency_key: str | None = None,
     secret: str | None = None,
@@ -45,14 +45,10 @@ def send_callback(
         headers["Handoff-Signature"] = sign_body(
             secret, encoded_body, int(time.time()), idempotency_key or ""
         )
-    quoted_run_id = quote(run_id, safe="")
-    quoted_key = quote(callback_key, safe="")
-    dag_prefix = f"/dags/{quote(dag_id, safe='')}" if dag_id else ""
     params = {}
-    if map_index >= 0:
+    if map_index is not None and map_index >= 0:
         params["map_index"] = map_index
     if iteration is not None:
         params["iteration"] = iteration
-    path = f"/handoff/v1{dag_prefix}/runs/{quoted_run_id}/callbacks/{quoted_key}"
-    result = yield from send_call(Call("POST", path, params=params, content=encoded_body, headers=headers))
-    return dict(result)
+    path = f"{build_run_path(run_id, dag_id or None)}/callbacks/{quote(callback_key, safe='')}"
+    return (yield from send_call(Call("POST", path, params=params, content=encoded_body, headers=headers)))

@@ -183,17 +183,15 @@ def _read_profile_for_url(path: Path, profile_name: str | None, url: str | None)
     return entry
 
 
-def resolve_login_target(
-    url: str | None = None, profile: str | None = None, *, environ: Mapping[str, str] = os.environ
-) -> tuple[str, str]:
+def resolve_login_target(url: str | None, profile: str | None) -> tuple[str, str]:
     """Return the server URL and profile name for a login, with the same precedence as other commands.
 
     :raises InvalidUse: If no URL is given or stored.
     """
-    profile_name = profile or environ.get(PROFILE_VARIABLE) or "default"
+    profile_name = profile or os.environ.get(PROFILE_VARIABLE) or "default"
     if not profile:
-        url = url or environ.get(URL_VARIABLE)
-    url = url or read_profiles(get_profiles_path(environ)).get(profile_name, {}).get("url")
+        url = url or os.environ.get(URL_VARIABLE)
+    url = url or read_profiles(get_profiles_path()).get(profile_name, {}).get("url")
     if not url:
         raise InvalidUse(f"Profile {profile_name!r} has no server URL. Pass --url.")
     return url, profile_name

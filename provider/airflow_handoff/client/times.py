@@ -91,12 +91,12 @@ def _default_to_utc(timestamp: datetime) -> datetime:
     return timestamp
 
 
-def format_relative_time(text: str | None, now: datetime | None = None) -> str:
+def format_relative_time(text: str | None) -> str:
     """Format a timestamp as ``3 minutes ago`` or ``in 3 hours``. Invalid input is returned unchanged."""
     timestamp = parse_timestamp(text)
     if timestamp is None:
         return text or ""
-    return format_time_distance(timestamp, now)
+    return format_time_distance(timestamp)
 
 
 def format_local_time(text: str | None) -> str:
@@ -107,9 +107,9 @@ def format_local_time(text: str | None) -> str:
     return f"{timestamp.astimezone():%Y-%m-%d %H:%M:%S}"
 
 
-def format_time_with_age(text: str | None, now: datetime | None = None) -> str:
+def format_time_with_age(text: str | None) -> str:
     """Format a timestamp like :func:`format_local_time`, adding the time zone and the relative time."""
     timestamp = parse_timestamp(text)
     if timestamp is None:
         return text or ""
-    return f"{format_local_time(text)} {timestamp.astimezone():%Z} ({format_relative_time(text, now)})"
+    return f"{format_local_time(text)} {timestamp.astimezone():%Z} ({format_relative_time(text)})"

@@ -30,4 +30,4 @@ def upload_file(ref: RequestRef, field: str, path: str | os.PathLike[str]) -> Op
     params = {**ref.instance, "field": field, "name": clean_name(Path(path).name)}
     headers = {"Content-Type": "application/octet-stream"}
     call = Call("POST", f"{build_request_path(ref)}/uploads", params, headers=headers, content=content)
-    return dict((yield from send_call(call)))
+    return (yield from send_call(call))
