@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from airflow import settings
 from airflow.models.taskinstance import TaskInstance as TI
 from airflow.models.trigger import Trigger, handle_event_submit
 from airflow.triggers.base import TriggerEvent
@@ -25,6 +24,7 @@ from airflow_handoff._store.records import (
     select_request_columns,
     to_id_column_type,
 )
+from airflow_handoff._store.sql import get_dialect
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 
 if TYPE_CHECKING:
@@ -38,7 +38,7 @@ _REQUESTS_PER_BATCH = 200
 
 def is_sqlite() -> bool:
     """Return whether the database is SQLite, which allows only one writer."""
-    return settings.engine is not None and settings.engine.dialect.name == "sqlite"
+    return get_dialect() == "sqlite"
 
 
 def list_woken_states() -> tuple[str, ...]:

@@ -190,8 +190,7 @@ def _is_mutated_retry(record: RequestRecord, previous: Attempt, attempt: Attempt
 def read_current_states(dag_id: str, run_id: str, task_id: str) -> dict[str, str | None]:
     """Return the state of each instance of a task, by the ID of its current attempt."""
     query = select(TI.id, TI.state).where(TI.dag_id == dag_id, TI.run_id == run_id, TI.task_id == task_id)
-    with open_read_session() as session:
-        return {str(ti_id): state for ti_id, state in session.execute(query)}
+    return {str(ti_id): state for ti_id, state in fetch_rows(query)}
 
 
 def read_run_creation_time(dag_id: str, run_id: str) -> datetime:
@@ -213,10 +212,7 @@ def read_latest_row(record: RequestRecord, attempts: Iterable[Attempt]) -> Reque
     query = select(*list_row_columns(columns)).where(
         columns.ti_id.in_([UUID(attempt.id) for attempt in attempts])
     )
-    with open_read_session() as session:
-        return max(
-            map(parse_request_row, session.execute(query)), key=lambda row: row.created_at, default=None
-        )
+    return max(map(parse_request_row, fetch_rows(query)), key=lambda row: row.created_at, default=None)
 
 
 def copy_latest_row(record: RequestRecord) -> None:

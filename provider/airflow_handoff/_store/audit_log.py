@@ -31,10 +31,10 @@ from airflow_handoff._store.records import (
 from airflow_handoff._store.sql import (
     MYSQL_MAX_BYTES,
     fetch_rows,
+    fetch_scalar,
     get_dialect,
     match_exactly,
     match_time_range,
-    open_read_session,
 )
 from airflow_handoff.compat.versions import HAS_REGIONS, HAS_STATE_ENTRIES
 
@@ -158,8 +158,7 @@ def is_complete_since(timestamp: datetime, dag_id: str | None = None) -> bool:
     ``airflow db clean`` deletes old entries.
     """
     query = select(Log.id).where(Log.dttm <= timestamp).limit(1)
-    with open_read_session() as session:
-        return session.scalar(query.where(Log.dag_id == dag_id) if dag_id else query) is not None
+    return fetch_scalar(query.where(Log.dag_id == dag_id) if dag_id else query) is not None
 
 
 def can_encrypt() -> bool:
@@ -186,8 +185,7 @@ def decrypt_value(text: str) -> Any:
 def read_audited_dags(events: Sequence[str]) -> set[str]:
     """Return the IDs of the Dags that have entries of *events*."""
     query = select(Log.dag_id).where(Log.event.in_(events), Log.dag_id.is_not(None)).distinct()
-    with open_read_session() as session:
-        return set(session.scalars(query))
+    return {dag_id for (dag_id,) in fetch_rows(query)}
 
 
 def read_entries(
@@ -282,16 +280,11 @@ def find_entries_before_failure(log_entries: Sequence[AnyLogEntry]) -> set[int]:
     """
     if not HAS_STATE_ENTRIES:
         return _find_entries_before_same_try_failed(log_entries)
-    query = select(Log.id, Log.event, Log.dag_id, Log.run_id, Log.task_id, Log.map_index)
-    states: defaultdict[TaskColumns, list[tuple[int, str]]] = defaultdict(list)
-    tasks = [log_entry.task for log_entry in log_entries]
-    for batch_condition in _match_tasks_in_batches(tasks, ("running", "success", *_FAILURE_EVENTS)):
-        for row in sorted(fetch_rows(query.where(batch_condition))):
-            states[tuple(row[2:])].append((row.id, row.event))
+    rows_by_task = _read_rows_by_task(log_entries, ("running", "success", *_FAILURE_EVENTS))
     entry_ids = set()
     for log_entry in log_entries:
-        earlier_events = [event for entry_id, event in states[log_entry.task] if entry_id < log_entry.id]
-        later_events = [event for entry_id, event in states[log_entry.task] if entry_id > log_entry.id]
+        earlier_events = [row.event for row in rows_by_task[log_entry.task] if row.id < log_entry.id]
+        later_events = [row.event for row in rows_by_task[log_entry.task] if row.id > log_entry.id]
         if earlier_events[-1:] == ["running"] and later_events and later_events[0] in _FAILURE_EVENTS:
             entry_ids.add(log_entry.id)
     return entry_ids
@@ -299,12 +292,7 @@ def find_entries_before_failure(log_entries: Sequence[AnyLogEntry]) -> set[int]:
 
 def _find_entries_before_same_try_failed(log_entries: Sequence[AnyLogEntry]) -> set[int]:
     """Without entries for starts and successes, a failure could belong to a later run with the same ID."""
-    query = select(Log.id, Log.event, Log.try_number, Log.dag_id, Log.run_id, Log.task_id, Log.map_index)
-    rows_by_task: defaultdict[TaskColumns, list[Any]] = defaultdict(list)
-    tasks = [log_entry.task for log_entry in log_entries]
-    for batch_condition in _match_tasks_in_batches(tasks, ("failed", Event.REQUESTED, Event.OUTCOME)):
-        for row in sorted(fetch_rows(query.where(batch_condition))):
-            rows_by_task[tuple(row[3:])].append(row)
+    rows_by_task = _read_rows_by_task(log_entries, ("failed", Event.REQUESTED, Event.OUTCOME), Log.try_number)
     entry_ids = set()
     for log_entry in log_entries:
         later_rows = [row for row in rows_by_task[log_entry.task] if row.id > log_entry.id]
@@ -313,6 +301,18 @@ def _find_entries_before_same_try_failed(log_entries: Sequence[AnyLogEntry]) -> 
         if not _was_run_deleted(log_entry, before_id=later_rows[0].id):
             entry_ids.add(log_entry.id)
     return entry_ids
+
+
+def _read_rows_by_task(
+    log_entries: Sequence[AnyLogEntry], events: Sequence[str], *columns: Any
+) -> defaultdict[TaskColumns, list[Any]]:
+    """Read the ID, the event and *columns* of the entries of the same tasks, in the order of their IDs."""
+    query = select(Log.id, Log.event, *columns, Log.dag_id, Log.run_id, Log.task_id, Log.map_index)
+    rows_by_task: defaultdict[TaskColumns, list[Any]] = defaultdict(list)
+    for batch_condition in _match_tasks_in_batches([entry.task for entry in log_entries], events):
+        for row in sorted(fetch_rows(query.where(batch_condition))):
+            rows_by_task[tuple(row[-4:])].append(row)
+    return rows_by_task
 
 
 def _was_run_deleted(log_entry: AnyLogEntry, before_id: int) -> bool:

@@ -158,11 +158,8 @@ def read_object(key: ObjectKey, size: int, head_sha256: str | None = None) -> by
     :param head_sha256: The hash of its first *size* bytes, to read only those.
     :raises StoreUnavailable: If the store fails.
     """
-    location = Location.from_settings()
-    try:
+    with _use_store("read") as location:
         return _read_verified(location, key, size, head_sha256)
-    except Exception as error:
-        raise _convert_error(location, "read", error) from error
 
 
 def _read_verified(
@@ -219,12 +216,12 @@ def delete_object(key: ObjectKey) -> None:
 
     :raises StoreUnavailable: If the store fails, or forbids that.
     """
-    location = Location.from_settings()
-    try:
-        with _open_file_system(location) as file_system, contextlib.suppress(FileNotFoundError):
-            file_system.rm_file(location.build_path(key))
-    except Exception as error:
-        raise _convert_error(location, "delete", error) from error
+    with (
+        _use_store("delete") as location,
+        _open_file_system(location) as file_system,
+        contextlib.suppress(FileNotFoundError),
+    ):
+        file_system.rm_file(location.build_path(key))
 
 
 def write_object(key: ObjectKey, content: bytes) -> None:
@@ -232,15 +229,12 @@ def write_object(key: ObjectKey, content: bytes) -> None:
 
     :raises StoreUnavailable: If the store fails.
     """
-    location = Location.from_settings()
-    try:
+    with _use_store("write") as location:
         if location.is_local:
             _replace_file(Path(location.build_path(key)), content)
             return
         with _open_file_system(location) as file_system:
             file_system.pipe_file(location.build_path(key), content)
-    except Exception as error:
-        raise _convert_error(location, "write", error) from error
 
 
 def create_folder(path: Path) -> None:
@@ -264,6 +258,12 @@ def _replace_file(path: Path, content: bytes) -> None:
         partial_path.unlink(missing_ok=True)
 
 
-def _convert_error(location: Location, action: str, error: Exception) -> StoreUnavailable:
-    cause = f"{type(error).__name__}: {error}".rstrip(".: ")
-    return StoreUnavailable(f"Cannot {action} in [handoff] files_path, {location} ({cause}).")
+@contextlib.contextmanager
+def _use_store(action: str) -> Iterator[Location]:
+    """Yield the location of the store, and convert every error to :class:`StoreUnavailable`."""
+    location = Location.from_settings()
+    try:
+        yield location
+    except Exception as error:
+        cause = f"{type(error).__name__}: {error}".rstrip(".: ")
+        raise StoreUnavailable(f"Cannot {action} in [handoff] files_path, {location} ({cause}).") from error

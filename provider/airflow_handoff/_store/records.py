@@ -22,7 +22,7 @@ from pydantic import TypeAdapter
 from sqlalchemy import JSON, Text, and_, case, cast, false, literal_column, null, or_, select, tuple_
 
 from airflow_handoff._store import edge_jobs
-from airflow_handoff._store.sql import open_read_session, parse_json
+from airflow_handoff._store.sql import fetch_rows, fetch_scalar, open_read_session, parse_json
 from airflow_handoff.compat.versions import HAS_PARTITIONS, HAS_REGIONS
 
 if TYPE_CHECKING:
@@ -402,10 +402,9 @@ def read_request(
         TI.task_id == task_id,
         _match_index_and_iteration(map_index, iteration),
     )
-    with open_read_session() as session:
-        # IDs are ordered by time. Sorting in SQL would exceed MySQL's sort buffer for a large request.
-        row = max(session.execute(query), key=lambda row: row.id, default=None)
-        return None if row is None else parse_request_record(row)
+    # IDs are ordered by time. Sorting in SQL would exceed MySQL's sort buffer for a large request.
+    row = max(fetch_rows(query), key=lambda row: row.id, default=None)
+    return None if row is None else parse_request_record(row)
 
 
 def read_requests(keys: Sequence[TaskKey]) -> list[RequestRecord]:
@@ -414,8 +413,7 @@ def read_requests(keys: Sequence[TaskKey]) -> list[RequestRecord]:
         return []
     key = tuple_(TI.dag_id, TI.run_id, TI.task_id, build_map_index_column())
     query = select_request_columns().where(key.in_([task_key[:4] for task_key in keys]))
-    with open_read_session() as session:
-        return [parse_request_record(row) for row in session.execute(query)]
+    return [parse_request_record(row) for row in fetch_rows(query)]
 
 
 def read_restarted_tasks(tasks: Collection[tuple[object, ...]]) -> list[RequestRecord]:
@@ -429,8 +427,7 @@ def read_restarted_tasks(tasks: Collection[tuple[object, ...]]) -> list[RequestR
         TI.task_id.in_(task_ids),
         (TI.try_number > 1) | (TI.state == "up_for_retry"),
     )
-    with open_read_session() as session:
-        return [parse_request_record(row) for row in session.execute(query) if tuple(row[:4]) in tasks]
+    return [parse_request_record(row) for row in fetch_rows(query) if tuple(row[:4]) in tasks]
 
 
 def read_attempt(ti_id: str) -> RequestRecord | None:
@@ -450,8 +447,7 @@ def read_run_requests(dag_id: str, run_id: str, task_ids: Sequence[str] = ()) ->
         .where(TI.dag_id == dag_id, TI.run_id == run_id)
         .where(or_(HITLDetail.ti_id.is_not(None), TI.task_id.in_(task_ids)))
     )
-    with open_read_session() as session:
-        records = [parse_request_record(row) for row in session.execute(query)]
+    records = [parse_request_record(row) for row in fetch_rows(query)]
     return sorted(records, key=_get_creation_order)
 
 
@@ -466,8 +462,7 @@ def read_instance_indexes(dag_id: str, run_id: str) -> dict[str, tuple[int, int 
     query = select(TI.id, build_map_index_column(), build_iteration_column()).where(
         TI.dag_id == dag_id, TI.run_id == run_id
     )
-    with open_read_session() as session:
-        return {str(ti_id): (index, iteration) for ti_id, index, iteration in session.execute(query)}
+    return {str(ti_id): (index, iteration) for ti_id, index, iteration in fetch_rows(query)}
 
 
 def read_runs(run_id: str, dag_id: str | None = None) -> list[RunRecord]:
@@ -477,33 +472,30 @@ def read_runs(run_id: str, dag_id: str | None = None) -> list[RunRecord]:
     ).where(DagRun.run_id == run_id)
     if dag_id is not None:
         query = query.where(DagRun.dag_id == dag_id)
-    with open_read_session() as session:
-        return [
-            RunRecord(
-                row.dag_id,
-                row.run_id,
-                _get_state_name(row.state),
-                row.logical_date,
-                row.start_date,
-                row.end_date,
-            )
-            for row in session.execute(query.order_by(DagRun.dag_id))
-        ]
+    return [
+        RunRecord(
+            row.dag_id,
+            row.run_id,
+            _get_state_name(row.state),
+            row.logical_date,
+            row.start_date,
+            row.end_date,
+        )
+        for row in fetch_rows(query.order_by(DagRun.dag_id))
+    ]
 
 
 def read_run_conf(dag_id: str, run_id: str) -> Any:
     """Read the configuration of a run."""
-    with open_read_session() as session:
-        return session.scalar(select(DagRun.conf).where(DagRun.dag_id == dag_id, DagRun.run_id == run_id))
+    return fetch_scalar(select(DagRun.conf).where(DagRun.dag_id == dag_id, DagRun.run_id == run_id))
 
 
 def read_run_version(dag_id: str, run_id: str) -> str | None:
     """Return the Dag version of the run's most recently started task, if any."""
     query = select(TI.dag_version_id).where(TI.dag_id == dag_id, TI.run_id == run_id)
     query = query.where(TI.dag_version_id.is_not(None), TI.start_date.is_not(None))
-    with open_read_session() as session:
-        version_id = session.scalar(query.order_by(TI.start_date.desc()).limit(1))
-        return None if version_id is None else str(version_id)
+    version_id = fetch_scalar(query.order_by(TI.start_date.desc()).limit(1))
+    return None if version_id is None else str(version_id)
 
 
 def to_id_column_type(column: Any, value: str) -> Any:

@@ -22,7 +22,7 @@ from airflow_handoff._schema import entries
 from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import audit_log
 from airflow_handoff._store.records import RequestRecord
-from airflow_handoff._store.sql import borrow_session, open_read_session
+from airflow_handoff._store.sql import borrow_session, fetch_rows, open_read_session
 
 _AIRFLOW_EVENTS = ("trigger_dag_run", "create_backfill", "materialize_asset")
 
@@ -122,8 +122,7 @@ def read_requesters(records: Sequence[RequestRecord]) -> dict[str, Mapping[str, 
         Log.run_id.in_({record.run_id for record in records}),
         audit_log.match_task_events([Event.RUN_TRIGGERED]),
     )
-    with open_read_session() as session:
-        rows = sorted(session.execute(query))
+    rows = sorted(fetch_rows(query))
     latest_by_run = {(row.dag_id, row.run_id): row for row in rows}
     accounts: dict[str, Mapping[str, str]] = {}
     for record in records:

@@ -90,12 +90,7 @@ def read_permissions_by_role() -> dict[str, set[tuple[str, str]]]:
     from sqlalchemy import select
 
     models = _import_fab_models()
-    roles_in_use = select(models.Role).join(models.User.roles).where(models.User.active)
-    with open_read_session() as session:
-        return {
-            role.name: {(permission.action.name, permission.resource.name) for permission in role.permissions}
-            for role in session.scalars(roles_in_use).unique()
-        }
+    return _read_permissions(select(models.Role).join(models.User.roles).where(models.User.active))
 
 
 def read_role_permissions(role: str) -> set[tuple[str, str]]:
@@ -103,12 +98,14 @@ def read_role_permissions(role: str) -> set[tuple[str, str]]:
     from sqlalchemy import select
 
     Role = _import_fab_models().Role
+    return set().union(*_read_permissions(select(Role).where(Role.name == role)).values())
+
+
+def _read_permissions(role_query: Any) -> dict[str, set[tuple[str, str]]]:
     with open_read_session() as session:
-        roles = session.scalars(select(Role).where(Role.name == role)).unique()
         return {
-            (permission.action.name, permission.resource.name)
-            for role_row in roles
-            for permission in role_row.permissions
+            role.name: {(permission.action.name, permission.resource.name) for permission in role.permissions}
+            for role in session.scalars(role_query).unique()
         }
 
 

@@ -137,8 +137,7 @@ def measure_xcom_chars(dag_id: str, run_id: str, key: str, task_ids: Sequence[st
         XComModel.key == key,
         XComModel.task_id.in_(task_ids),
     )
-    with open_read_session() as session:
-        return int(session.scalar(query) or 0)
+    return int(fetch_scalar(query) or 0)
 
 
 def store_xcoms(record: RequestRecord, values: Mapping[str, Any]) -> None:
