@@ -14,6 +14,7 @@ from decimal import Decimal
 from typing import Any
 
 from airflow_handoff.hitl.fields import resolve_schema_type
+from airflow_handoff.hitl.fields.base import to_text
 from airflow_handoff.hitl.fields.registry import COLUMN_TYPES_BY_FORMAT
 
 Cell = datetime | date | Decimal | bool | int | float | str
@@ -63,13 +64,7 @@ def convert_python_to_cell(value: Any, original: object) -> Cell:
             return value
         with contextlib.suppress(OverflowError):
             return to_naive_utc(value)
-    return _format_as_text(original)
-
-
-def _format_as_text(value: object) -> str:
-    if isinstance(value, str):
-        return value
-    return json.dumps(value, ensure_ascii=False)
+    return to_text(original)
 
 
 def _fits_in_cell(value: Decimal) -> bool:
@@ -98,7 +93,7 @@ def render_csv(columns: Mapping[str, Any], rows: Iterable[Mapping[str, Any]]) ->
             or isinstance(convert_json_to_cell(value, text_format), Decimal)
         ):
             return value
-        return escape_formulas(_format_as_text(value))
+        return escape_formulas(to_text(value))
 
     file = io.StringIO()
     writer = csv.writer(file)

@@ -187,11 +187,8 @@ class Poller:
     def _ensure_running(self) -> None:
         if self._waiters and (self._task is None or self._task.done()):
             # Use an empty context, so that the shared loop does not write to the first task's log.
-            self._task = Context().run(self._start_loop)
+            self._task = asyncio.create_task(self._run_loop(), name="handoff-poller", context=Context())
             self._task.add_done_callback(self._restart_if_needed)
-
-    def _start_loop(self) -> asyncio.Task[None]:
-        return asyncio.create_task(self._run_loop(), name="handoff-poller")
 
     def _restart_if_needed(self, task: asyncio.Task[None]) -> None:
         # Restart the loop if it stopped while requests are pending.
