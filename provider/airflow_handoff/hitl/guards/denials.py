@@ -89,17 +89,19 @@ def fail_without_approval(approval: str, reason: str) -> Denial:
     return Denial("failed", approval, f"{approval} {reason}", "not_approved", remedy)
 
 
+def _fail_after_edit(approval: str, reason: str, remedy: str) -> Denial:
+    return Denial("failed", approval, reason, "edited", remedy)
+
+
 def fail_for_unasked_approval(approval: str, branch: str | None) -> Denial:
     """Fail a task whose approval was skipped as a result of an edit.
 
     :param branch: The task that skips the approval until it runs again, if there is one.
     """
     tasks = f"{branch}, {approval} and the skipped tasks between them" if branch else approval
-    return Denial(
-        "failed",
+    return _fail_after_edit(
         approval,
         f"Airflow skipped {approval} without asking, after the Dag was edited",
-        "edited",
         f"Clear {tasks} without Downstream, answer the request, and then clear this task. Or ask a user with "
         f"permission to edit Variables to mark {approval} as successful, and clear this task if it "
         "stays failed.",
@@ -110,11 +112,9 @@ def fail_for_unknown_choice(approval: str, branch: str, made_in: OtherVersion | 
     """Fail a task that is on a path of which it is unknown whether it was chosen."""
     is_version_gone = made_in is not None and made_in.graph is None
     problem = "that version is no longer stored" if is_version_gone else "its paths have changed since"
-    return Denial(
-        "failed",
+    return _fail_after_edit(
         approval,
         f"{branch} made its choice in an earlier version of the Dag, and {problem}",
-        "edited",
         f"Clear {branch} without Downstream, so that it chooses again, together with any skipped approvals "
         "after it. Then clear this task.",
     )
@@ -122,22 +122,18 @@ def fail_for_unknown_choice(approval: str, branch: str, made_in: OtherVersion | 
 
 def fail_for_new_branch(approval: str, branch: str) -> Denial:
     """Fail a task after a branch that has not made its choice yet."""
-    return Denial(
-        "failed",
+    return _fail_after_edit(
         approval,
         f"the branch {branch} was added or renamed during this run, and has not made its choice",
-        "edited",
         f"Clear this task after {branch} has run successfully.",
     )
 
 
 def fail_for_unmatched_items(approval: str, task_id: str) -> Denial:
     """Fail a mapped task of which it is unknown which instances belong to the rejected items."""
-    return Denial(
-        "failed",
+    return _fail_after_edit(
         approval,
         f"{task_id} was added or renamed after {approval} was decided, so their items cannot be matched",
-        "edited",
         f"Clear one instance of {approval} without Downstream, and answer it again. Then clear this task.",
     )
 
@@ -159,24 +155,20 @@ def fail_for_moved_item(approval: str, first_tasks: Sequence[str]) -> Denial:
 
     :param first_tasks: The first tasks that expand over the list.
     """
-    return Denial(
-        "failed",
+    return _fail_after_edit(
         approval,
         f"an edit of the Dag has moved the items since {approval} asked, so its answer may be about "
         "another item",
-        "edited",
         f"Restore the list and clear this task. Or clear {_describe_asking_again(first_tasks)}",
     )
 
 
 def fail_for_replaced_item(approval: str, first_tasks: Sequence[str]) -> Denial:
     """Fail an instance whose item has changed together with the item of its question."""
-    return Denial(
-        "failed",
+    return _fail_after_edit(
         approval,
         f"its item and that of {approval} have both changed since {approval} asked, so its answer may be "
         "about another item",
-        "edited",
         f"Restore the list and clear this task. Or clear {_describe_asking_again(first_tasks)} If the list "
         "changes by itself, as with the current time, return it from a task.",
     )
@@ -184,12 +176,10 @@ def fail_for_replaced_item(approval: str, first_tasks: Sequence[str]) -> Denial:
 
 def fail_for_unknown_item(approval: str, first_tasks: Sequence[str]) -> Denial:
     """Fail an instance whose item cannot be compared with the one that was decided."""
-    return Denial(
-        "failed",
+    return _fail_after_edit(
         approval,
         f"the Dag version in which {approval} asked is no longer stored, so its answer may be about another "
         "item",
-        "edited",
         f"Clear {_describe_asking_again(first_tasks)}",
     )
 
@@ -203,11 +193,9 @@ def _describe_asking_again(first_tasks: Sequence[str]) -> str:
 
 def fail_for_new_dependency(skip: Denial, task_id: str) -> Denial:
     """Fail a task that only an edit of edges or trigger rules would skip."""
-    return Denial(
-        "failed",
+    return _fail_after_edit(
         skip.approval,
         f"the Dag was edited during this run, and {task_id} now depends on a path that did not run: "
         f"{skip.reason}",
-        "edited",
         "Revert the edit and clear this task, or mark it as skipped if it should not run.",
     )
