@@ -11,8 +11,8 @@ from typing import Any
 from generate_tables import format_names, render_table
 from pydantic import BaseModel
 
-from airflow_handoff.hitl.policy import APPROVAL_ONLY, MAX_ROUNDS, Rules
-from airflow_handoff.hitl.policy_fields import FIELDS
+from airflow_handoff.hitl.policy import MAX_ROUNDS, Rules
+from airflow_handoff.hitl.policy_fields import APPROVAL_ONLY, FIELDS
 
 #: What applies if one of these arguments is ``None``, which means that it was not given.
 EFFECTIVE_DEFAULTS: dict[str, object] = {

@@ -18,9 +18,6 @@ log = logging.getLogger(__name__)
 
 #: The Variable that holds all delegations, as a JSON list.
 VARIABLE = keys.Variable.DELEGATIONS
-#: The audit log event for a reassignment. Also the XCom key that a task reads to get the reassignments made
-#: before it started.
-REASSIGNED = keys.Event.REASSIGNED
 #: The expiry of a reassignment, which is permanent.
 NO_EXPIRY = datetime(9999, 1, 1, tzinfo=UTC)
 #: Maximum number of stored delegations.

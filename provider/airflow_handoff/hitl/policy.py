@@ -17,44 +17,13 @@ from pydantic import BaseModel, ConfigDict
 from airflow_handoff._utils.text import format_count_with_noun
 from airflow_handoff.hitl.business_hours import BusinessHours
 from airflow_handoff.hitl.matching import assign_place
-from airflow_handoff.hitl.policy_fields import (
-    APPROVAL_ONLY,
-    BRANCH,
-    COMMENT_MODES,
-    CONTINUE,
-    FIELDS,
-    ON_TIMEOUT,
-    ApprovalPolicy,
-    CommentMode,
-    EscalationStep,
-    Group,
-    OnTimeout,
-)
+from airflow_handoff.hitl.policy_fields import FIELDS as FIELDS
+from airflow_handoff.hitl.policy_fields import ApprovalPolicy as ApprovalPolicy
+from airflow_handoff.hitl.policy_fields import CommentMode as CommentMode
+from airflow_handoff.hitl.policy_fields import EscalationStep as EscalationStep
+from airflow_handoff.hitl.policy_fields import Group as Group
+from airflow_handoff.hitl.policy_fields import OnTimeout as OnTimeout
 from airflow_handoff.hitl.respondent import Respondent
-
-__all__ = [
-    "APPROVAL_ONLY",
-    "BRANCH",
-    "COMMENT_MODES",
-    "CONTINUE",
-    "FIELDS",
-    "MAX_REMINDERS",
-    "MAX_ROUNDS",
-    "ON_TIMEOUT",
-    "ApprovalPolicy",
-    "CommentMode",
-    "EscalationStep",
-    "Excluded",
-    "Group",
-    "GroupRule",
-    "Level",
-    "OnTimeout",
-    "Rules",
-    "needed_approvals",
-    "rule_problems",
-    "unfilled",
-    "unique_users",
-]
 
 #: Maximum number of reminders for a request.
 MAX_REMINDERS = 100

@@ -16,56 +16,18 @@ from pydantic import (
     model_serializer,
 )
 
-from airflow_handoff.hitl import FINAL_KEY
+from airflow_handoff.hitl import FINAL_KEY as FINAL_KEY
 from airflow_handoff.hitl.digest import hash_question, matches_question
-from airflow_handoff.hitl.question_parts import (
-    COMMENT,
-    FORBIDDEN_FIELDS,
-    LARGEST_INTEGER,
-    MAX_COMMENT_CHARS,
-    MAX_DEPTH,
-    RESUMES_KEY,
-    SEEN_KEY,
-    SERIALIZATION_KEYS,
-    SMALLEST_INTEGER,
-    FormField,
-    find_default_problems,
-    find_form_problems,
-    find_json_problems,
-    find_option_problems,
-)
-from airflow_handoff.hitl.respondent import Respondent
-
-__all__ = [
-    "ANONYMOUS",
-    "APPROVE",
-    "APPROVED_OUTCOMES",
-    "COMMENT",
-    "FINAL_KEY",
-    "FORBIDDEN_FIELDS",
-    "LARGEST_INTEGER",
-    "MAX_COMMENT_CHARS",
-    "MAX_DEPTH",
-    "MAX_INPUT_BYTES",
-    "REJECT",
-    "RESERVED_FIELDS",
-    "RESUMES_KEY",
-    "SEEN_KEY",
-    "SERIALIZATION_KEYS",
-    "SMALLEST_INTEGER",
-    "Answer",
-    "FormField",
-    "Question",
-    "Respondent",
-    "Vote",
-    "drop_comment",
-    "extract_comment",
-    "find_default_problems",
-    "find_form_problems",
-    "find_json_problems",
-    "find_option_problems",
-    "to_field_name",
-]
+from airflow_handoff.hitl.question_parts import COMMENT as COMMENT
+from airflow_handoff.hitl.question_parts import FORBIDDEN_FIELDS
+from airflow_handoff.hitl.question_parts import MAX_COMMENT_CHARS as MAX_COMMENT_CHARS
+from airflow_handoff.hitl.question_parts import RESUMES_KEY as RESUMES_KEY
+from airflow_handoff.hitl.question_parts import SEEN_KEY as SEEN_KEY
+from airflow_handoff.hitl.question_parts import SERIALIZATION_KEYS as SERIALIZATION_KEYS
+from airflow_handoff.hitl.question_parts import FormField as FormField
+from airflow_handoff.hitl.question_parts import find_form_problems as find_form_problems
+from airflow_handoff.hitl.question_parts import find_json_problems as find_json_problems
+from airflow_handoff.hitl.respondent import Respondent as Respondent
 
 #: Keys of a result whose form fields get a prefix. In particular, a result never has the comment.
 RESERVED_FIELDS = FORBIDDEN_FIELDS | {"map_index", COMMENT}

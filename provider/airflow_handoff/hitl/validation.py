@@ -14,7 +14,6 @@ from airflow_handoff.hitl import CALLBACK_ID, approvers
 from airflow_handoff.hitl.question import (
     COMMENT,
     FINAL_KEY,
-    FORBIDDEN_FIELDS,
     MAX_COMMENT_CHARS,
     MAX_INPUT_BYTES,
     REJECT,
@@ -24,6 +23,7 @@ from airflow_handoff.hitl.question import (
     extract_comment,
     find_json_problems,
 )
+from airflow_handoff.hitl.question_parts import FORBIDDEN_FIELDS
 from airflow_handoff.hitl.state import PAYLOAD, STATUS, RequestState
 
 RefusalCause = Literal["answer", "voted"] | approvers.IneligibilityCause

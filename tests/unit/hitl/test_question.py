@@ -14,11 +14,10 @@ from airflow_handoff.hitl.question import (
     FormField,
     Question,
     Respondent,
-    find_default_problems,
     find_form_problems,
     find_json_problems,
-    find_option_problems,
 )
+from airflow_handoff.hitl.question_parts import find_default_problems, find_option_problems
 
 JSON = st.recursive(
     st.none()

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 
 
-def parse_retry_after(header: str | None, now: datetime | None = None) -> float | None:
+def parse_retry_after(header: str | None) -> float | None:
     """Return the delay in seconds for a number or a date, or ``None`` if it is missing or invalid."""
     text = (header or "").strip()
     if text.isascii() and text.isdecimal():
@@ -17,5 +17,4 @@ def parse_retry_after(header: str | None, now: datetime | None = None) -> float 
         return None
     if retry_at.tzinfo is None:
         retry_at = retry_at.replace(tzinfo=UTC)
-    now = now or datetime.now(UTC)
-    return max(0.0, (retry_at - now).total_seconds())
+    return max(0.0, (retry_at - datetime.now(UTC)).total_seconds())

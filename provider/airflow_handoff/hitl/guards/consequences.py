@@ -15,7 +15,7 @@ from airflow_handoff.hitl.guards.evidence import InstanceDecision
 from airflow_handoff.hitl.guards.graph import Graph, Node
 from airflow_handoff.hitl.guards.routing import NEED_ONE_SUCCESS
 from airflow_handoff.hitl.guards.trigger_rules import ANY_STATE, FAILED, PENDING, SKIPPED, SUCCESS, States
-from airflow_handoff.hitl.policy import BRANCH, CONTINUE
+from airflow_handoff.hitl.policy_fields import BRANCH, CONTINUE
 
 #: The states of each task's instances. A task that has none but ``None`` may be omitted.
 TaskStates = Mapping[str, Collection[str | None]]

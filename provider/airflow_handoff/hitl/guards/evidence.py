@@ -19,7 +19,7 @@ from airflow_handoff.hitl.guards.graph import (
 )
 from airflow_handoff.hitl.guards.routing import ItemMatches, Routing
 from airflow_handoff.hitl.guards.task_records import TaskRecords
-from airflow_handoff.hitl.policy import BRANCH, CONTINUE
+from airflow_handoff.hitl.policy_fields import BRANCH, CONTINUE
 from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.task_rules import TaskRules
 

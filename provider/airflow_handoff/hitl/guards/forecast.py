@@ -17,7 +17,7 @@ from airflow_handoff.hitl.guards.evidence import InstanceDecision, infer_rejecti
 from airflow_handoff.hitl.guards.graph import Graph, Node
 from airflow_handoff.hitl.guards.routing import Routing
 from airflow_handoff.hitl.guards.trigger_rules import SUCCESS, apply_trigger_rule
-from airflow_handoff.hitl.policy import BRANCH, CONTINUE
+from airflow_handoff.hitl.policy_fields import BRANCH, CONTINUE
 from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.state import RequestKind, RequestState
 from airflow_handoff.hitl.task_rules import TaskRules

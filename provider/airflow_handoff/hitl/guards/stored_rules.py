@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from airflow_handoff._schema.envelopes import strip_envelopes
-from airflow_handoff.hitl.policy import FIELDS
+from airflow_handoff.hitl.policy_fields import FIELDS
 from airflow_handoff.hitl.task_rules import (
     RECORD_FIELD,
     RECORDED_ARGUMENTS,

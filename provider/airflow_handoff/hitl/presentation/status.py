@@ -129,16 +129,14 @@ def list_replies(answers: Sequence[Answer]) -> tuple[CountedAnswer, ...]:
     return tuple(replies)
 
 
-def build_task_ending(
-    state: RequestState, outcome: str, answer: Answer | None, *, timedout: bool, explanation: str = ""
-) -> Ending:
+def build_task_ending(state: RequestState, outcome: str, answer: Answer | None, *, timedout: bool) -> Ending:
     """Return the ending that a task is about to record."""
     if outcome == "withdrawn" and answer is not None and answer.respondent is not None:
         return Ending(
             outcome, list_replies(state.votes), by=answer.respondent.name, note=answer.comment or ""
         )
     if answer is None:
-        return Ending(outcome, list_replies(state.votes), timedout=timedout, note=explanation)
+        return Ending(outcome, list_replies(state.votes), timedout=timedout)
     return Ending(outcome, list_replies(state.votes or [answer]), answer.chosen_options, timedout)
 
 

@@ -12,9 +12,10 @@ from dev import rows
 from dev.harness import mock_supervisor
 
 from airflow_handoff._airflow.assignees import find_abandoned_requests
+from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import audit_log, records, variables
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
-from airflow_handoff.hitl.delegation import REASSIGNED, VARIABLE
+from airflow_handoff.hitl.delegation import VARIABLE
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import Delegation, Undelivered
@@ -176,7 +177,7 @@ async def test_reassignment_persists(api, dag_id):
         gate = HITLOperator(task_id="gate", subject="Go?", options=["a"], assigned_users=[ALICE.model_dump()])
     with mock_supervisor() as driver:
         driver.try_number = 2
-        driver.supervisor.xcoms["gate", -1, REASSIGNED] = recovery.read_reassignments(record)
+        driver.supervisor.xcoms["gate", -1, Event.REASSIGNED] = recovery.read_reassignments(record)
         driver.start(gate)
         assert [person.id for person in driver.supervisor.row.assigned_users] == ["alice", "bob"]
 
