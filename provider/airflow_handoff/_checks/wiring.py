@@ -12,7 +12,8 @@ from airflow_handoff._checks import code, pulls, tasks, templates
 from airflow_handoff._checks.tasks import Problems, RequestTask
 from airflow_handoff._request.parsing import dagchecks
 from airflow_handoff._request.parsing.arguments import is_literal
-from airflow_handoff._schema.keys import DECISION_KEYS, DIFF, XCom
+from airflow_handoff._request.policy import list_nested_values
+from airflow_handoff._schema.keys import DECISION_KEYS, DIFF, EXCLUDED, XCom
 from airflow_handoff._utils.text import abbreviate_names
 from airflow_handoff.compat.structure import MappedOperator, PlainXComArg
 from airflow_handoff.findings import is_finding_ignored
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
 _REFUSALS = frozenset({"reject", "rejected", "no", "deny", "decline", "cancel", "abort", "stop"})
 _FUNCTION_ARGUMENTS = ("op_args", "op_kwargs")
 #: The XComs that have every correction, or lead to it.
-_WHOLE_RESULT_KEYS = ("return_value", DIFF, f"{XCom.OUTCOME}_{DIFF}", XCom.OUTCOME)
+_WHOLE_RESULT_KEYS = ("return_value", XCom.OUTCOME, DIFF, f"handoff_{DIFF}", EXCLUDED, f"handoff_{EXCLUDED}")
 #: With these trigger rules, a task reports or cleans up.
 _REPORTING_RULES = ("all_done", "all_done_setup_success", "all_failed", "all_skipped", "one_failed")
 
@@ -175,10 +176,12 @@ def _list_readers(request: RequestTask) -> list[Operator]:
     later_tasks = request.task.get_flat_relatives(upstream=False)
     names = request.function_code.names.union(request.list_values("edit"))
     ignored_keys = {XCom.VOTES, *(key for key in DECISION_KEYS if key not in names)}
-    if _changes_only_named_keys(request):
+    if changed_names := _list_changed_names(request):
         inputs = (value for task in later_tasks for value in tasks.list_inputs(task))
         taken_keys = {value.key for value in inputs if isinstance(value, PlainXComArg)}
-        ignored_keys |= taken_keys - {*_WHOLE_RESULT_KEYS, *request.list_values("edit")}
+        for key in taken_keys.difference(_WHOLE_RESULT_KEYS, changed_names):
+            if not any(name.startswith(f"{key}.") for name in changed_names):
+                ignored_keys.add(key)
     return [
         task
         for task in later_tasks
@@ -186,17 +189,17 @@ def _list_readers(request: RequestTask) -> list[Operator]:
     ]
 
 
-def _changes_only_named_keys(request: RequestTask) -> bool:
-    """Return whether approvers change nothing but the keys in ``edit``."""
-    edit = request.arguments.get("edit")
+def _list_changed_names(request: RequestTask) -> list[str]:
+    """Return the keys and the columns that approvers can change, if it is known that no others change."""
+    arguments = ("edit", "row_key") if request.arguments.get("allow_exclude") else ("edit",)
+    values = [value for name in arguments if (value := request.arguments.get(name))]
     function = getattr(request.task, "python_callable", None)
-    if not (function and isinstance(edit, str | list | tuple) and is_literal(edit)):
-        return False
-    if any(request.arguments.get(name) for name in ("allow_exclude", "revise", "row_key")):
-        return False
-    if "value" in request.list_values("edit"):  # It may stand for the whole result.
-        return False
-    return bool(request.operator_class._has_independent_keys(function))
+    if not (function and all(isinstance(value, str | list | tuple) for value in values)):
+        return []
+    names = list_nested_values(values)
+    if not is_literal(names) or "value" in names:  # That name may stand for the whole result.
+        return []
+    return names if names and request.operator_class._has_independent_keys(function) else []
 
 
 def _passes_result_itself(request: RequestTask) -> bool:

@@ -219,6 +219,13 @@ def review_invoice(*inputs, hint=dict):
     return task.approval(task_id="ask", edit=["amount"])(review)(*inputs)
 
 
+def review_batch(*inputs, **arguments):
+    def review(*inputs):
+        return {"batch": 7, "note": "", "invoices": [{"id": 1, "amount": 420}]}
+
+    return task.approval(task_id="ask", row_key="invoices.id", **arguments)(review)(*inputs)
+
+
 class Invoice(BaseModel):
     to: str
     amount: int
@@ -231,6 +238,10 @@ class Invoice(BaseModel):
 LOST = {
     "only a fixed key is read": lambda: pay(review_invoice()["to"]),
     "the input and a fixed key": lambda: pay([total := step("total"), review_invoice(total)["to"]]),
+    "a key beside a corrected table": lambda: pay(review_batch(edit=["invoices.amount"])["batch"]),
+    "a key beside excluded rows": lambda: pay(review_batch(allow_exclude=True)["batch"]),
+    "a fixed table beside a corrected key": lambda: pay(review_batch(edit=["note"])["invoices"]),
+    "a fixed key of a draft": lambda: pay(review_batch(edit="note", revise=lambda context, text: 1)["batch"]),
     "the input is pulled": lambda: add_puller(lambda ti: ti.xcom_pull(task_ids="total")["amount"]),
     "the input is pulled beside a reader": lambda: add_puller(lambda ti: ti.xcom_pull("total"), True),
     "nothing reads it": add_correction,
@@ -304,6 +315,21 @@ def test_correction_that_can_be_read_is_released(driver, build):
 def test_key_that_a_correction_can_change_is_a_reader(driver, hint, key):
     task = get_task(lambda: pay(review_invoice(hint=hint)[key]))
     assert driver.answer(task, "Approve", amount=399).state == "success"
+
+
+@pytest.mark.parametrize(
+    ("arguments", "key"),
+    [
+        ({"edit": ["invoices.amount"]}, "invoices"),
+        ({"edit": "invoices"}, "invoices"),
+        ({"allow_exclude": True}, "invoices"),
+        ({"allow_exclude": True}, "excluded"),
+        ({"allow_exclude": True}, "handoff_excluded"),
+        ({"allow_exclude": True, "edit": True}, "note"),
+    ],
+)
+def test_key_that_a_change_of_rows_reaches_is_a_reader(driver, arguments, key):
+    assert start(driver, lambda: pay(review_batch(**arguments)[key])).state == SUSPENDED
 
 
 # -- An operator or a function as an argument
