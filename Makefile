@@ -101,12 +101,13 @@ clean: ## Remove environments, caches and build results
 
 SLOW := -m "slow and not full"
 COMPAT := $(OLDER:%=compat-%)
+MODEL_REGRESSIONS := model-regressions-1 model-regressions-2
 
 # These jobs often wait for other processes, so it takes three to keep two cores busy. The longest come first,
 # except `system`, whose Airflow would compete with the programs that `slow-unit` starts.
 test-system: JOBS := 3
 test-system: $(VERSION_ENVS) $(FAB_ENV) .venv-$(OLDEST)-fab/ready ## Run what CI adds to make test
-	@$(MAKE) $(PARALLEL) model-regressions slow-unit differential inprocess model-generated system \
+	@$(MAKE) $(PARALLEL) $(MODEL_REGRESSIONS) slow-unit differential inprocess model-generated system \
 		oldest $(COMPAT) types lint fab
 
 slow: slow-unit inprocess ## Run the slow unit, integration and in-process tests
@@ -134,7 +135,7 @@ fab: $(FAB_ENV) ## Test roles and accounts with the FAB auth manager
 
 model: $(FAB_ENV) ## Run the short model-based tests and their regression tests on PostgreSQL
 ifeq ($(ARGS),)
-	@$(MAKE) $(PARALLEL) model-regressions model-generated
+	@$(MAKE) $(PARALLEL) $(MODEL_REGRESSIONS) model-generated
 else # A selection may match nothing in one of the parts.
 	@$(POSTGRESQL) $(FAB_BIN)/python $(PYTEST) $(SLOW) tests/model
 endif
@@ -144,8 +145,15 @@ GENERATED_TESTS := $(wildcard tests/model/test_*generated*.py) tests/model/test_
 model-generated: $(FAB_ENV)
 	@$(POSTGRESQL) $(FAB_BIN)/python $(PYTEST) $(SLOW) $(GENERATED_TESTS)
 
-model-regressions: $(FAB_ENV)
-	@$(POSTGRESQL) $(FAB_BIN)/python $(PYTEST) $(SLOW) $(GENERATED_TESTS:%=--ignore=%) tests/model
+# In one process, these tests would still be running long after all other jobs of CI.
+FIRST_MODEL_TESTS := $(filter-out $(GENERATED_TESTS),$(wildcard tests/model/test_[a-p]*.py))
+
+model-regressions-1: $(FAB_ENV)
+	@$(POSTGRESQL) $(FAB_BIN)/python $(PYTEST) $(SLOW) $(FIRST_MODEL_TESTS)
+
+model-regressions-2: $(FAB_ENV)
+	@$(POSTGRESQL) $(FAB_BIN)/python $(PYTEST) $(SLOW) \
+		$(addprefix --ignore=,$(GENERATED_TESTS) $(FIRST_MODEL_TESTS)) tests/model
 
 differential: $(DEV_ENV) ## Compare a real Airflow with and without Handoff
 	@$(BIN)/python $(PYTEST) $(SLOW) tests/system/test_differential.py
@@ -154,7 +162,7 @@ system: $(VERSION_ENVS) ## Run one journey for each promise and each SDK on a re
 	@$(POSTGRESQL) $(BIN)/python $(PYTEST) $(SLOW) --ignore tests/system/test_differential.py tests/system
 
 .PHONY: test-system slow slow-unit inprocess compat $(COMPAT) oldest fab model model-generated \
-	model-regressions differential system
+	$(MODEL_REGRESSIONS) differential system
 
 # -- Other checks
 
