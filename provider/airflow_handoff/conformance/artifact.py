@@ -5,7 +5,6 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from airflow_handoff.bundles.metadata import Bundle
 from airflow_handoff.bundles.readers import (
     read_executable,
     read_jar_file,
@@ -21,12 +20,11 @@ def read_bundle_summary(path: Path) -> dict[str, Any]:
 
     :raises BundleError: If the file is not a valid bundle.
     """
-    bundle: Bundle | None = None
     for read_bundle in (read_node_bundle, read_jar_file, read_executable, read_python_bundle):
         bundle = read_bundle(path)
         if bundle is not None:
             break
-    if bundle is None:
+    else:
         raise BundleError(str(path), "no bundle metadata found; pack the file with its SDK's packing tool")
     metadata = bundle.metadata
     sdk = metadata.sdk

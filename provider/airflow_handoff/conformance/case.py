@@ -235,14 +235,14 @@ def _expand_abbreviations(value: Any) -> Any:
     return value
 
 
-@lru_cache(maxsize=4)
-def load_cases(folder: Path = CASES_DIR) -> tuple[Case, ...]:
+@lru_cache(maxsize=1)
+def load_cases() -> tuple[Case, ...]:
     """Return all cases, sorted by name.
 
     :raises ConformanceError: if a file is not a valid case.
     """
-    definitions = _build_generated_cases() if folder == CASES_DIR else {}
-    for path in folder.glob("*/*.yaml"):
+    definitions = _build_generated_cases()
+    for path in CASES_DIR.glob("*/*.yaml"):
         definitions[f"{path.parent.name}/{path.stem}"] = load_yaml(path.read_text(encoding="utf-8"))
     return tuple(parse_case(name, definitions[name]) for name in sorted(definitions))
 

@@ -103,21 +103,13 @@ def _describe_missing_item(expected: Sequence[Any], actual: Any, path: str) -> s
     return None
 
 
-def find_first_unmet(
-    expected: Sequence[Any],
-    actual: Sequence[Any],
-    describe_difference: Callable[[Any, Any], str | None] = describe_mismatch,
-) -> tuple[int, str] | None:
-    """
-    Match expectations in order, and return the index and closest mismatch of the first unmet one.
-
-    :param describe_difference: Compares one expectation with one item.
-    """
+def find_first_unmet(expected: Sequence[Any], actual: Sequence[Any]) -> tuple[int, str] | None:
+    """Match expectations in order, and return the index and closest mismatch of the first unmet one."""
     position = 0
     for index, expected_item in enumerate(expected):
         reasons = []
         for offset, item in enumerate(actual[position:]):
-            reason = describe_difference(expected_item, item)
+            reason = describe_mismatch(expected_item, item)
             if reason is None:
                 position += offset + 1
                 break

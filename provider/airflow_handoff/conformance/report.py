@@ -7,7 +7,6 @@ import json
 import re
 from collections import Counter
 from collections.abc import Iterator
-from typing import Any
 from xml.etree import ElementTree
 
 from airflow_handoff._utils.text import format_count_with_noun
@@ -21,19 +20,15 @@ MAX_TRACE_LINES = 40
 _INVALID_XML_CHARACTERS = re.compile(r"[^\t\n\r -\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 
 
-def format_case(case_verdict: CaseVerdict, *, trace: bool = True) -> Iterator[str]:
-    """
-    Yield the verdict and reasons for a case as text.
-
-    :param trace: Include the protocol trace if the case failed.
-    """
+def format_case(case_verdict: CaseVerdict) -> Iterator[str]:
+    """Yield the verdict and reasons for a case as text, with the protocol trace if the case failed."""
     case = case_verdict.result.case
     details = f"({case.proves}, {case.tier}, {case_verdict.result.seconds:.2f} s)"
     yield f"{case_verdict.verdict.value.upper()}  {case.name}  {details}"
     for reason in case_verdict.reasons:
         yield from (f"    {line}" for line in reason.splitlines())
     has_failed = case_verdict.verdict in FAILING_VERDICTS and case_verdict.verdict is not Verdict.STALE
-    if not has_failed or not trace:
+    if not has_failed:
         return
     yield f"    why: {' '.join(case.why.split())}"
     yield f"    more: handoff conformance explain {case.name}"
@@ -140,13 +135,9 @@ def _explain_inapplicable_cases(report: Report) -> Iterator[str]:
         yield f"not applicable ({count} MUST): {reason}"
 
 
-def dump_report(report: Report, *, traces: bool = False) -> dict[str, Any]:
-    """
-    Return the report as a dictionary.
-
-    :param traces: Include the protocol traces of failed cases.
-    """
-    return {
+def render_json(report: Report) -> str:
+    """Return the report as JSON text, with the protocol traces of failed cases."""
+    document = {
         "sdk": report.sdk,
         "sdk_version": report.sdk_version,
         "supervisor_schema_version": report.schema,
@@ -158,11 +149,12 @@ def dump_report(report: Report, *, traces: bool = False) -> dict[str, Any]:
             name: {"passed": list(proof.passed), "failed": list(proof.failed)}
             for name, proof in sorted(report.dimensions.items())
         },
-        "cases": [_dump_case(case_verdict, with_trace=traces) for case_verdict in report.verdicts],
+        "cases": [_dump_case(case_verdict) for case_verdict in report.verdicts],
     }
+    return json.dumps(document, indent=2, ensure_ascii=False) + "\n"
 
 
-def _dump_case(case_verdict: CaseVerdict, *, with_trace: bool) -> dict[str, object]:
+def _dump_case(case_verdict: CaseVerdict) -> dict[str, object]:
     case = case_verdict.result.case
     fields: dict[str, object] = {
         "case": case.name,
@@ -172,14 +164,9 @@ def _dump_case(case_verdict: CaseVerdict, *, with_trace: bool) -> dict[str, obje
         "reasons": list(case_verdict.reasons),
         "seconds": round(case_verdict.result.seconds, 3),
     }
-    if with_trace and case_verdict.verdict in FAILING_VERDICTS:
-        fields["trace"] = _format_traces(case_verdict)
+    if case_verdict.verdict in FAILING_VERDICTS:
+        fields["trace"] = [line for record in case_verdict.result.records for line in record.format_trace()]
     return fields
-
-
-def render_json(report: Report) -> str:
-    """Return the report as JSON text."""
-    return json.dumps(dump_report(report, traces=True), indent=2, ensure_ascii=False) + "\n"
 
 
 def render_junit(report: Report) -> str:
@@ -256,7 +243,3 @@ _STYLE = (
     ".red td:first-child{color:#a40000;font-weight:600}.ok td:first-child{color:#1a6b1a}"
     ".still td:first-child{color:#555}summary{cursor:pointer}"
 )
-
-
-def _format_traces(case_verdict: CaseVerdict) -> list[str]:
-    return [line for record in case_verdict.result.records for line in record.format_trace()]

@@ -93,7 +93,6 @@ def make_target(
     bundle: Path | None = None,
     env: Mapping[str, str] | None = None,
     pass_env: Iterable[str] = (),
-    directory: str | None = None,
     schema: str = "2026-06-16",
 ) -> Target:
     """
@@ -107,7 +106,7 @@ def make_target(
         **DEFAULT_SETTINGS,
         **build_allowed_environment(os.environ, pass_env=pass_env, env=env).values,
     }
-    working_directory = Path(directory) if directory else Path.cwd()
+    working_directory = Path.cwd()
     program = shutil.which(command[0], path=environment.get("PATH")) or shutil.which(
         str(working_directory / command[0])
     )
@@ -119,7 +118,7 @@ def make_target(
         raise ConformanceError(f"{command[0]!r} was not found; build the target first")
     if bundle is not None and not bundle.is_file():
         raise ConformanceError(f"{bundle}: bundle not found; pack the target first")
-    return Target((os.path.abspath(program), *command[1:]), bundle, environment, directory, schema)
+    return Target((os.path.abspath(program), *command[1:]), bundle, environment, schema=schema)
 
 
 def run_cases(

@@ -17,7 +17,7 @@ from airflow_handoff.capabilities.project import read_subject, select_sdk_source
 from airflow_handoff.conformance.artifact import read_bundle_summary
 from airflow_handoff.conformance.case import load_cases, select_cases
 from airflow_handoff.conformance.optional import OptionalFeatures
-from airflow_handoff.conformance.runner import CaseResult, Target, make_target, run_cases
+from airflow_handoff.conformance.runner import CaseResult, make_target, run_cases
 from airflow_handoff.conformance.verdict import (
     KNOWN_FAILURES_FILE,
     KnownFailure,
@@ -88,7 +88,6 @@ def run_conformance_suite(
     bundle: Path | None = None,
     env: Mapping[str, str] | None = None,
     pass_env: Iterable[str] = (),
-    directory: str | None = None,
     schema: str | None = None,
     jobs: int | None = None,
     timeout_factor: float = 1.0,
@@ -122,9 +121,7 @@ def run_conformance_suite(
         known_failures = read_known_failures(known_failures_path, cases)
     default_schema = summary.schema if summary else DEFAULT_SCHEMA
     schema_version = schema or default_schema
-    target: Target = make_target(
-        command, bundle=bundle, env=env, pass_env=pass_env, directory=directory, schema=schema_version
-    )
+    target = make_target(command, bundle=bundle, env=env, pass_env=pass_env, schema=schema_version)
     started_at = time.monotonic()
     results = run_cases(
         [case.scale_timeouts(timeout_factor) for case in selected_cases],

@@ -9,7 +9,7 @@ from typing import Any, ClassVar
 from airflow_handoff.conformance.case import load_cases
 from airflow_handoff.conformance.report import format_case
 from airflow_handoff.conformance.session import run_conformance_suite
-from airflow_handoff.conformance.verdict import FAILING_VERDICTS, CaseVerdict, Report
+from airflow_handoff.conformance.verdict import Report
 
 
 class ConformanceSuite:
@@ -38,9 +38,9 @@ class ConformanceSuite:
 
     def test_case(self, conformance_case: str) -> None:
         """The result of the case agrees with the manifest."""
-        result = self._find_verdict(conformance_case)
-        if result is not None and result.verdict in FAILING_VERDICTS:
-            raise AssertionError("\n".join(format_case(result)))
+        for failure in self._get_report().failures:
+            if failure.result.case.name == conformance_case:
+                raise AssertionError("\n".join(format_case(failure)))
 
     def test_every_claim_is_proven(self) -> None:
         """At least one case ran for every claimed capability."""
@@ -48,25 +48,15 @@ class ConformanceSuite:
         if unproven:
             raise AssertionError(f"No case ran for these claimed capabilities: {', '.join(unproven)}")
 
-    def _find_verdict(self, name: str) -> CaseVerdict | None:
-        for case_verdict in self._get_report().verdicts:
-            if case_verdict.result.case.name == name:
-                return case_verdict
-        return None
-
     def _get_report(self) -> Report:
         suite = type(self)
         if "_cached_report" not in vars(suite):
-            suite._cached_report = _run_suite(suite)
+            suite._cached_report = run_conformance_suite(
+                suite.command,
+                manifest=Path(suite.manifest) if suite.manifest else None,
+                bundle=Path(suite.bundle) if suite.bundle else None,
+                only=suite.only,
+                env=suite.env,
+                timeout_factor=suite.patience,
+            )
         return suite._cached_report
-
-
-def _run_suite(suite: type[ConformanceSuite]) -> Report:
-    return run_conformance_suite(
-        suite.command,
-        manifest=Path(suite.manifest) if suite.manifest else None,
-        bundle=Path(suite.bundle) if suite.bundle else None,
-        only=suite.only,
-        env=suite.env,
-        timeout_factor=suite.patience,
-    )

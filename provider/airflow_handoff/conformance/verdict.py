@@ -105,13 +105,8 @@ class Report:
         """The claimed dimensions for which no case ran."""
         if not self.complete or self.claims is None:
             return ()
-        tested_dimensions = {
-            case_verdict.result.case.proves
-            for case_verdict in self.verdicts
-            if case_verdict.result.outcome in ("passed", "failed")
-        }
         return tuple(
-            name for name, is_claimed in self.claims.items() if is_claimed and name not in tested_dimensions
+            name for name, is_claimed in self.claims.items() if is_claimed and name not in self.dimensions
         )
 
     def explain_unproven(self, name: str) -> str:
