@@ -74,7 +74,6 @@ class Catalogue:
 
     :param entries: The data read from each valid bundle, by path.
     :param rejected: The invalid bundles.
-    :param others: The number of files that are not bundles.
     :param unreadable: The directories that could not be read.
     :param other_paths: The files that are not bundles.
     """
@@ -83,7 +82,6 @@ class Catalogue:
     kind: str
     entries: Mapping[str, Mapping[str, Any]]
     rejected: tuple[Rejected, ...] = ()
-    others: int = 0
     unreadable: tuple[Rejected, ...] = field(default=())
     other_paths: tuple[str, ...] = field(default=(), repr=False)
 
@@ -132,7 +130,7 @@ class Catalogue:
             if len(problems) > _MAX_LISTED_BUNDLES:
                 message += f"; and {len(problems) - _MAX_LISTED_BUNDLES} more"
         elif not self.entries:
-            message += f"; {self.others} other files are not bundles"
+            message += f"; {len(self.other_paths)} other files are not bundles"
         return message
 
 
@@ -233,7 +231,6 @@ class BundleIndex:
             self.kind,
             valid_entries,
             tuple(invalid_bundles),
-            len(other_paths),
             tuple(unreadable),
             tuple(other_paths),
         )

@@ -15,6 +15,7 @@ import stat
 import tempfile
 import zipfile
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import BinaryIO
 
@@ -35,7 +36,6 @@ from airflow_handoff.exceptions import BundleError
 Reader = Callable[[Path], "Bundle | None"]
 #: The name of the manifest file in a Python archive.
 ARCHIVE_MANIFEST = "airflow-metadata.yaml"
-_CHUNK_BYTES = 1024 * 1024
 
 
 def read_executable(path: Path) -> Bundle | None:
@@ -134,14 +134,11 @@ def _parse_python_script(stream: BinaryIO, path: Path) -> Bundle | None:
 
 
 def _parse_packed_python(stream: BinaryIO, path: Path) -> Bundle | None:
-    footer = read_footer(stream, os.fstat(stream.fileno()).st_size)
-    if footer is None:
-        return None
-    metadata, digests = read_verified_manifest(stream, footer)
+    bundle = _parse_executable(stream, path)
     # Ignore executables in other languages that share the directory.
-    if metadata.sdk.language != "python":
+    if bundle is None or bundle.metadata.sdk.language != "python":
         return None
-    return VerifiedBundle(path, "python", metadata, digests)
+    return replace(bundle, kind="python")
 
 
 def _parse_python_archive(stream: BinaryIO, path: Path) -> Bundle | None:
@@ -264,9 +261,7 @@ def pack_executable(
                 output.seek(0, os.SEEK_END)
                 output.write(b"\n" + stop_line + b"\n")
             output.seek(0)
-            digest = hashlib.sha256()
-            while chunk := output.read(_CHUNK_BYTES):
-                digest.update(chunk)
+            digest = hashlib.file_digest(output, "sha256")
             output.write(build_bundle_tail(digest.digest(), metadata, source))
         mode = binary.stat().st_mode
         temporary_path.chmod(0o755 | stat.S_IMODE(mode) & 0o777)

@@ -86,16 +86,11 @@ def locate_schema_version(build_file: Path, key: str | None = None) -> BuildValu
     :raises LocatorError: when nothing, or more than one value, is found.
     """
     normalized_key = _normalize_key(key or SCHEMA_KEY)
+    entries = _read_build_values(build_file)
     if key:
-        matches = [
-            entry for entry in _read_build_values(build_file) if _normalize_key(entry.key) == normalized_key
-        ]
+        matches = [entry for entry in entries if _normalize_key(entry.key) == normalized_key]
     else:
-        matches = [
-            entry
-            for entry in _read_build_values(build_file)
-            if _normalize_key(entry.key).endswith(normalized_key)
-        ]
+        matches = [entry for entry in entries if _normalize_key(entry.key).endswith(normalized_key)]
     if not matches:
         raise LocatorError(
             str(build_file),

@@ -66,13 +66,9 @@ class Manifest(BaseModel):
     capabilities: dict[str, Entry] = Field(description="The runtime and native Dag features.")
 
 
-def build_json_schema(dimensions: DimensionList | None = None) -> dict[str, Any]:
-    """
-    Return the JSON Schema for manifests, which is published as ``capabilities.schema.json``.
-
-    :param dimensions: The dimensions to include as properties. Defaults to the built-in list.
-    """
-    first_format = dimensions or load_known_dimensions()
+def build_json_schema() -> dict[str, Any]:
+    """Return the JSON Schema for manifests, which is published as ``capabilities.schema.json``."""
+    first_format = load_known_dimensions()
     newest_format = first_format.get_format(first_format.newest.revision)
     schema = Manifest.model_json_schema(by_alias=True)
     schema["$schema"] = "https://json-schema.org/draft/2020-12/schema"

@@ -61,15 +61,8 @@ def is_older(version: str, other: str) -> bool:
 
 def find_newest_version(versions: list[str]) -> str | None:
     """Return the newest version that can be parsed, or ``None``."""
-    candidates = []
-    for text in versions:
-        sort_key = parse_version(text)
-        if sort_key is not None:
-            candidates.append((sort_key, text))
-    if not candidates:
-        return None
-    _, newest_text = max(candidates)
-    return newest_text
+    valid_versions = filter(parse_version, versions)
+    return max(valid_versions, key=lambda text: (parse_version(text), text), default=None)
 
 
 def parse_release(airflow_version: str) -> tuple[int, ...]:

@@ -3,23 +3,18 @@
 from __future__ import annotations
 
 import json
-from typing import Any
 
 from airflow_handoff.capabilities.claims import Claim, Claims
 
 
-def dump_capabilities(sdks: tuple[Claims, ...]) -> dict[str, Any]:
-    """Return the capabilities of the SDKs as a dictionary."""
-    return {
+def render_json(sdks: tuple[Claims, ...]) -> str:
+    """Return the capabilities of the SDKs as JSON."""
+    document = {
         "generated_by": "handoff capabilities matrix",
         "format": 1,
         "sdks": [_dump_sdk(claims) for claims in sdks],
     }
-
-
-def render_json(sdks: tuple[Claims, ...]) -> str:
-    """Return the capabilities of the SDKs as JSON."""
-    return json.dumps(dump_capabilities(sdks), indent=2, ensure_ascii=False) + "\n"
+    return json.dumps(document, indent=2, ensure_ascii=False) + "\n"
 
 
 def _dump_evidence(claims: Claims) -> dict[str, object] | None:

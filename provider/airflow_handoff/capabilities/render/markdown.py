@@ -43,11 +43,7 @@ def _render_block(block: Block) -> str:
 def _render_table(table: TableBlock) -> str:
     lines = [_render_row(table.header), "|" + " --- |" * len(table.header)]
     for row in table.rows:
-        if row.heading:
-            heading_cell = Cell(row.cells[0].text)
-            lines.append(_render_row((heading_cell, *row.cells[1:]), strong=True))
-        else:
-            lines.append(_render_row(row.cells))
+        lines.append(_render_row(row.cells, strong=row.heading))
     return "\n".join(lines)
 
 

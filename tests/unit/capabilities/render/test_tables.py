@@ -15,7 +15,7 @@ from airflow_handoff.capabilities.dimensions import load_known_dimensions
 from airflow_handoff.capabilities.evidence import Proof
 from airflow_handoff.capabilities.project import read_claims
 from airflow_handoff.capabilities.render import render_blocks
-from airflow_handoff.capabilities.render.data import dump_capabilities, render_json
+from airflow_handoff.capabilities.render.data import render_json
 from airflow_handoff.capabilities.render.html import render_page
 from airflow_handoff.capabilities.render.tables import (
     build_dimension_blocks,
@@ -122,7 +122,6 @@ def test_json_output() -> None:
     """It has status names and cases, without escaping."""
     data = changed(skipped={"supported": False, "note": "a | b"})
     written = json.loads(render_json((claims(data, evidence()),)))
-    assert written == dump_capabilities((claims(data, evidence()),))
     (sdk,) = written["sdks"]
     assert (sdk["evidence"]["sdk_version"], sdk["evidence"]["outdated"]) == ("1.0.0", False)
     assert sdk["dimensions"]["failed"] == {
