@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import signal
 from dataclasses import dataclass
-from datetime import datetime
 from typing import Any
 
 from airflow_handoff.wire.requests import TERMINAL, RetryTask, SucceedTask, TaskState, Terminal
@@ -20,26 +19,10 @@ class Outcome:
 
     :param report: The accepted terminal message, if any.
     :param failure: A log message that explains why there is no report, otherwise ``None``.
-    :param exit_code: The exit code, negative if a signal killed the process.
-    :param should_retry: Whether Airflow would retry a failed attempt.
     """
 
     report: Terminal | None
     failure: str | None
-    exit_code: int | None
-    should_retry: bool
-
-    def terminal(self, now: datetime) -> Terminal:
-        """
-        Return the reported terminal message, or build one for the failure.
-
-        :param now: The timezone-aware end date to use for a failed attempt.
-        """
-        if self.report is not None:
-            return self.report
-        if self.should_retry:
-            return RetryTask(end_date=now, retry_reason=self.failure)
-        return TaskState(state="failed", end_date=now)
 
 
 #: Prefix of the error for a program that exits without a terminal message.

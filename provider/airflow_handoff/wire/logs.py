@@ -16,18 +16,6 @@ import msgspec
 from airflow_handoff.wire.limits import DEFAULT_MAX_LINE
 from airflow_handoff.wire.lines import Line, LineDecoder
 
-__all__ = [
-    "DEFAULT_MAX_LINE",
-    "LEVELS",
-    "RESERVED",
-    "LevelName",
-    "LogDecoder",
-    "LogRecord",
-    "OutputDecoder",
-    "nearest_level",
-    "parse_line",
-]
-
 LevelName = Literal["debug", "info", "warning", "error", "critical"]
 
 #: Airflow's log levels and their numeric values.
@@ -140,9 +128,7 @@ def _resolve_unknown_level(value: object, fields: dict[str, Any]) -> LevelName:
 
 def _parse_truncated_line(line: Line) -> LogRecord:
     match = _LEVEL_FIELD_PATTERN.search(line.data, 0, 4096)
-    if match is None:
-        return LogRecord(line.decode(), "info")
-    level = nearest_level(match[1].decode("ascii", "replace"))
+    level = nearest_level(match[1].decode("ascii", "replace")) if match else None
     return LogRecord(line.decode(), level or "info")
 
 

@@ -2,7 +2,7 @@
 The supervisor side of the protocol, which turns bytes into requests, log records and an outcome.
 
 The caller handles sockets, clocks, processes, masking and Airflow's models. State transitions are defined in
-:data:`airflow_handoff.wire.states.SUPERVISOR_TABLE`. See ``task_session.py`` for the runtime side.
+:data:`airflow_handoff.wire.states.TRANSITIONS`. See ``task_session.py`` for the runtime side.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from airflow_handoff.wire.requests import TERMINAL, Terminal
 from airflow_handoff.wire.responses import ErrorResponse, StartupDetails
 from airflow_handoff.wire.states import (
     DEFAULT_LIMITS,
-    SUPERVISOR_TABLE,
+    TRANSITIONS,
     Input,
     SessionMisuse,
     State,
@@ -230,10 +230,10 @@ class SupervisorSession:
             failure = self.violation.reason
         else:
             failure = f"{NO_RESULT_MESSAGE} ({describe_exit(exit_code)})."
-        return Outcome(report, failure, exit_code, self.should_retry)
+        return Outcome(report, failure)
 
     def _advance_state(self, event: Input) -> None:
-        self.state = get_next_state(SUPERVISOR_TABLE, self.state, event)
+        self.state = get_next_state(self.state, event)
 
     def _report_frame_violation(self, error: FrameViolation) -> Violation:
         can_continue = self._continue_reading and error.in_sync
@@ -244,7 +244,7 @@ class SupervisorSession:
     def _record_violation(self, violation: Violation) -> None:
         if self.violation is None or (violation.fatal and not self.violation.fatal):
             self.violation = violation
-        if violation.fatal and (self.state, Input.VIOLATION) in SUPERVISOR_TABLE:
+        if violation.fatal and (self.state, Input.VIOLATION) in TRANSITIONS:
             self._advance_state(Input.VIOLATION)
             self._outgoing_frames.clear()
 
@@ -263,7 +263,7 @@ class SupervisorSession:
         if not _is_terminal(message):
             late = self.state is State.REPORTED
             return self._track_request(RequestReceived(request_id, message, body, carrier, late=late))
-        if (self.state, Input.TERMINAL) not in SUPERVISOR_TABLE:
+        if (self.state, Input.TERMINAL) not in TRANSITIONS:
             return self._reply_invalid(
                 request_id, type(message).__name__, "the task has already reported its outcome", 409
             )

@@ -42,12 +42,10 @@ class Input(enum.Enum):
     EOF = "end of the comm channel"
 
 
-TransitionTable = Mapping[tuple[State, Input], State]
-
 _OPEN_STATES = (State.NEW, State.RUNNING, State.REPORTING, State.REPORTED)
 
-#: State transitions of a supervisor session. Missing combinations are invalid.
-SUPERVISOR_TABLE: TransitionTable = {
+#: State transitions of a session, on either side. Missing combinations are invalid.
+TRANSITIONS: Mapping[tuple[State, Input], State] = {
     (State.NEW, Input.STARTUP): State.RUNNING,
     (State.RUNNING, Input.REQUEST): State.RUNNING,
     (State.RUNNING, Input.TERMINAL): State.REPORTING,
@@ -58,8 +56,6 @@ SUPERVISOR_TABLE: TransitionTable = {
     **{(state, Input.VIOLATION): State.BROKEN for state in _OPEN_STATES},
     **{(state, Input.EOF): State.ENDED for state in _OPEN_STATES},
 }
-#: A task session has the same transitions.
-TASK_TABLE: TransitionTable = SUPERVISOR_TABLE
 
 
 class SessionMisuse(WireError):
@@ -84,13 +80,13 @@ class Violation:
     fatal: bool = True
 
 
-def get_next_state(table: TransitionTable, state: State, event: Input) -> State:
+def get_next_state(state: State, event: Input) -> State:
     """
     Return the next state.
 
     :raises SessionMisuse: If the transition is not allowed.
     """
-    next_state = table.get((state, event))
+    next_state = TRANSITIONS.get((state, event))
     if next_state is None:
         raise SessionMisuse(f"{event.value}: not allowed while the session is {state.value}")
     return next_state

@@ -17,7 +17,6 @@ from airflow_handoff.wire.messages import InvalidMessage, parse_response
 from airflow_handoff.wire.responses import ErrorResponse, StartupDetails
 from airflow_handoff.wire.states import (
     DEFAULT_LIMITS,
-    TASK_TABLE,
     Input,
     State,
     Violation,
@@ -93,7 +92,7 @@ class TaskSession:
         body = to_body(message)
         is_terminal = body.get("type") in TERMINAL_TYPE_NAMES
         event = Input.TERMINAL if is_terminal else Input.REQUEST
-        next_state = self._get_next_state(event)
+        next_state = get_next_state(self.state, event)
         content: list[Any] = [self._next_request_id, body]
         if carrier:
             content.append(dict(carrier))
@@ -112,7 +111,7 @@ class TaskSession:
         try:
             if not data:
                 self._frame_decoder.end()
-                self.state = self._get_next_state(Input.EOF)
+                self.state = get_next_state(self.state, Input.EOF)
                 return events
             for frame in self._frame_decoder.feed(data):
                 events.append(self._handle_frame(decode_payload(frame), frame.offset))
@@ -129,9 +128,6 @@ class TaskSession:
         self._outgoing_frames = []
         return data
 
-    def _get_next_state(self, event: Input) -> State:
-        return get_next_state(TASK_TABLE, self.state, event)
-
     def _handle_frame(self, content: list[Any], offset: int) -> TaskEvent:
         request_id = content[0]
         body = content[1]
@@ -144,7 +140,7 @@ class TaskSession:
         is_terminal = self._is_terminal_by_request_id.pop(request_id)
         if is_terminal:
             event = Input.REFUSE if reply.error else Input.ACCEPT
-            self.state = self._get_next_state(event)
+            self.state = get_next_state(self.state, event)
         return reply
 
     def _handle_startup(self, body: Any, error: Any, offset: int) -> Started:
@@ -156,7 +152,7 @@ class TaskSession:
         if not isinstance(details, StartupDetails):
             actual = type(details).__name__
             raise FrameViolation(f"expected StartupDetails, got {actual}", offset, in_sync=True)
-        self.state = self._get_next_state(Input.STARTUP)
+        self.state = get_next_state(self.state, Input.STARTUP)
         return Started(details, body)
 
 

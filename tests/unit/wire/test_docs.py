@@ -6,7 +6,7 @@ import re
 import runpy
 from pathlib import Path
 
-from airflow_handoff.wire.states import SUPERVISOR_TABLE, TASK_TABLE
+from airflow_handoff.wire.states import TRANSITIONS
 
 DOCS = Path(__file__).parents[3] / "docs"
 PAGE = (DOCS / "reference/protocol.md").read_text()
@@ -23,5 +23,4 @@ def test_documented_transitions_match_code() -> None:
         r"^\| ([a-z, ]+) \| ([a-z ]+) \| (running|reporting|reported|broken|ended) \|$", PAGE, re.M
     )
     shown = {(state, event): after for states, event, after in rows for state in states.split(", ")}
-    for table in (SUPERVISOR_TABLE, TASK_TABLE):
-        assert shown == {(state.value, event.value): after.value for (state, event), after in table.items()}
+    assert shown == {(state.value, event.value): after.value for (state, event), after in TRANSITIONS.items()}

@@ -294,17 +294,7 @@ def test_exit_without_terminal_message_fails(exit_code: int, words: str, termina
     session = supervisor(terminal=terminal)
     session.receive_comm(b"")
     outcome = session.finish(exit_code)
-    assert outcome == Outcome(
-        None, f"The program ended without reporting a result ({words}).", exit_code, should_retry=False
-    )
-    assert outcome.terminal(NOW) == TaskState(state="failed", end_date=NOW)
-
-
-def test_failed_attempt_with_retries_left_is_retried() -> None:
-    """The failure becomes a retry if Airflow allows one."""
-    session = supervisor(should_retry=True)
-    outcome = session.finish(1)
-    assert outcome.terminal(NOW) == RetryTask(end_date=NOW, retry_reason=outcome.failure)
+    assert outcome == Outcome(None, f"The program ended without reporting a result ({words}).")
 
 
 @pytest.mark.parametrize("terminal", ["final", "provisional"])
@@ -335,7 +325,7 @@ def test_retry_requires_remaining_attempts() -> None:
     assert denied.body["type"] == "TaskState"
     assert "because" in denied.note
     session.reply(denied)
-    assert session.finish(1).terminal(NOW) == TaskState(state="failed", end_date=NOW)
+    assert session.finish(1).report == TaskState(state="failed", end_date=NOW)
 
 
 def test_final_report_counts_when_the_caller_accepts_it() -> None:
