@@ -210,7 +210,7 @@ class Host:
         Reading pauses while data is buffered, so a runtime that never reads its replies cannot exhaust
         memory.
         """
-        is_comm_closed = self._comm is None and self._is_past_startup
+        is_comm_closed = self._comm is None and self.phase is Phase.RUNNING
         if is_comm_closed or self.phase in (Phase.DRAINING, Phase.ENDED):
             return
         if self._comm is None or self._outbox:
@@ -437,10 +437,6 @@ class Host:
             self._wake_read.recv(4096)
 
     # -- start and end
-
-    @property
-    def _is_past_startup(self) -> bool:
-        return self.phase not in (Phase.PREPARED, Phase.BOOTING)
 
     def _advance_startup(self) -> None:
         connections = self.listeners.take_verified_channels()

@@ -77,8 +77,8 @@ def _read_command(pid: str) -> str:
         return "already exited"
 
 
-def kill_tree(tree_name: str) -> list[int]:
-    """Kill the remaining processes in a tree and return any survivors."""
+def kill_tree(tree_name: str) -> None:
+    """Kill the remaining processes in a tree."""
     deadline = time.monotonic() + KILL_TIMEOUT_SECONDS
     running_pids = find_tree_pids(tree_name)
     while running_pids and time.monotonic() < deadline:
@@ -87,4 +87,3 @@ def kill_tree(tree_name: str) -> list[int]:
                 os.kill(pid, signal.SIGKILL)
         time.sleep(0.005)
         running_pids = find_tree_pids(tree_name)
-    return running_pids

@@ -43,7 +43,6 @@ class Listeners:
     """
 
     def __init__(self, selector: selectors.BaseSelector) -> None:
-        self.dropped_count = 0
         self._selector = selector
         self._accepted: dict[str, socket.socket] = {}
         self._pending: list[PendingConnection] = []
@@ -112,7 +111,6 @@ class Listeners:
     def _drop_connection(self, candidate: PendingConnection) -> None:
         self._pending.remove(candidate)
         candidate.conn.close()
-        self.dropped_count += 1
 
     def take_verified_channels(self) -> dict[str, socket.socket] | None:
         """Verify pending connections, and return both channels once they are connected."""
