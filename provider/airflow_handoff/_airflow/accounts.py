@@ -209,14 +209,10 @@ def has_self_registration() -> bool:
 
 def first_login_creates_account() -> bool:
     """Return whether a user without a FAB account gets one by logging in."""
-    return has_user_directory() and _registers_users(_get_auth_manager())
+    return has_user_directory() and _registers_users(read_fab_config(_get_auth_manager()))
 
 
-def _registers_users(manager: Any) -> bool:
-    return _config_registers_users(read_fab_config(manager))
-
-
-def _config_registers_users(config: Mapping[str, Any]) -> bool:
+def _registers_users(config: Mapping[str, Any]) -> bool:
     # Managed services identify users in a proxy, and create their accounts in a custom security manager.
     is_managed = config.get("AUTH_TYPE") == _AUTH_REMOTE_USER and config.get("SECURITY_MANAGER_CLASS")
     return bool(
@@ -292,7 +288,7 @@ def get_registration_role() -> str | None:
     with contextlib.suppress(RuntimeError):  # Only an API server has an auth manager.
         manager = _get_auth_manager()
     config = read_fab_config(manager)
-    if not _config_registers_users(config):
+    if not _registers_users(config):
         return None
     return config.get("AUTH_USER_REGISTRATION_ROLE")
 
@@ -316,17 +312,13 @@ def ignores_case() -> bool:
 
 def ignores_case_on_worker() -> bool:
     """Like :func:`ignores_case`, but from the name of the auth manager, which a worker cannot load."""
-    from airflow.configuration import conf
-
-    path = str(conf.get("core", "auth_manager", fallback=""))
+    path = settings.read_airflow_option("core", "auth_manager")
     return path.startswith((_FAB_MODULE_PREFIX, _KEYCLOAK_MODULE_PREFIX)) or path.endswith(_FAB_SUBCLASSES)
 
 
 def records_editable_names() -> bool:
     """Return whether Airflow records users under a name that they can edit. This works on workers."""
-    from airflow.configuration import conf
-
-    path = str(conf.get("core", "auth_manager", fallback=""))
+    path = settings.read_airflow_option("core", "auth_manager")
     return HAS_DISPLAY_NAMES and ("fab" in path.lower() or path.endswith(_FAB_SUBCLASSES))
 
 
@@ -372,7 +364,7 @@ def _may_register(manager: Any, name: str) -> bool:
     # Outside an API server, and with an older FAB provider, settings that are made in code are unknown.
     if "@" in name and getattr(manager, "flask_app", None) is None:
         return True
-    return not name.isdecimal() and _registers_users(manager)
+    return not name.isdecimal() and _registers_users(read_fab_config(manager))
 
 
 def _identifies_account(name: str, candidate: Account) -> bool:

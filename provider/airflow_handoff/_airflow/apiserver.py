@@ -7,6 +7,7 @@ import logging
 from typing import TYPE_CHECKING, Any, Literal
 
 from airflow_handoff._airflow import accounts
+from airflow_handoff.compat.settings import read_airflow_option
 from airflow_handoff.compat.versions import HAS_AUDIT_LOGS_ALL, HAS_DISPLAY_NAMES, HITL_READ_NEEDS_TASK_ACCESS
 
 if TYPE_CHECKING:
@@ -201,9 +202,7 @@ def get_answer_payload_model() -> Any:
 
 def get_base_url() -> str:
     """Return ``[api] base_url``, or an empty string."""
-    from airflow.configuration import conf
-
-    return str(conf.get("api", "base_url", fallback="") or "")
+    return read_airflow_option("api", "base_url")
 
 
 def may_edit_variable(user: BaseUser, name: str, dag_id: str | None = None) -> bool:

@@ -3,24 +3,13 @@
 from __future__ import annotations
 
 import contextlib
-import os
-from collections.abc import Iterator
 
-_PROCESS_CONTEXT = "_AIRFLOW_PROCESS_CONTEXT"
+from airflow_handoff._airflow.dagfiles import set_environment
 
 
-@contextlib.contextmanager
-def use_metadata_database() -> Iterator[None]:
+def use_metadata_database() -> contextlib.AbstractContextManager[None]:
     """Make hooks look there too. The task SDK does that only in a process that is marked as a server."""
-    previous = os.environ.get(_PROCESS_CONTEXT)
-    os.environ[_PROCESS_CONTEXT] = "server"
-    try:
-        yield
-    finally:
-        if previous is None:
-            del os.environ[_PROCESS_CONTEXT]
-        else:
-            os.environ[_PROCESS_CONTEXT] = previous
+    return set_environment({"_AIRFLOW_PROCESS_CONTEXT": "server"})
 
 
 def can_find_connection(conn_id: str) -> bool:

@@ -81,7 +81,7 @@ def import_dags(paths: Iterable[Path]) -> tuple[list[DAG], list[ImportFailure]]:
     """Import files, and the files of folders that ``.airflowignore`` and Airflow's safe mode leave."""
     remember_dags_folders()
     bags: dict[Path, Any] = {}
-    with _set_environment(_TRACEBACK_SETTINGS), _accept_any_executor():
+    with set_environment(_TRACEBACK_SETTINGS), _accept_any_executor():
         for path in map(Path.resolve, paths):
             folders = _list_import_folders(path)
             _add_to_import_path(folders)
@@ -134,11 +134,9 @@ def _load_dagbag_module() -> Any:
         return importlib.import_module("airflow.models.dagbag")
 
 
-@contextlib.contextmanager
-def _accept_any_executor() -> Iterator[None]:
+def _accept_any_executor() -> contextlib.AbstractContextManager[object]:
     """Skip Airflow's check of each task's executor, which only the site's configuration may have."""
-    with mock.patch.object(_load_dagbag_module(), "_validate_executor_fields", create=True):
-        yield
+    return mock.patch.object(_load_dagbag_module(), "_validate_executor_fields", create=True)
 
 
 @contextlib.contextmanager
@@ -150,7 +148,7 @@ def _use_dags_folder(folder: Path) -> Iterator[None]:
         yield
         return
     with (
-        _set_environment({"AIRFLOW__CORE__DAGS_FOLDER": str(folder)}),
+        set_environment({"AIRFLOW__CORE__DAGS_FOLDER": str(folder)}),
         mock.patch.object(settings, "DAGS_FOLDER", str(folder)),
     ):
         yield
@@ -213,7 +211,7 @@ def _forget_module(name: str, folders: list[str]) -> None:
 
 
 @contextlib.contextmanager
-def _set_environment(variables: Mapping[str, str]) -> Iterator[None]:
+def set_environment(variables: Mapping[str, str]) -> Iterator[None]:
     """Restore only these variables afterwards, because a Dag file may set others for its tasks."""
     previous = {name: os.environ[name] for name in variables if name in os.environ}
     os.environ.update(variables)

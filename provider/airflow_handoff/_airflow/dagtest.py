@@ -175,7 +175,6 @@ class _PatchedLoop:
 
         update_state = DagRun.update_state
         run_task = definitions._run_task
-        original_api_factory = supervisor.in_process_api_server
 
         def update_run_state(run: Any, *args: Any, **kwargs: Any) -> Any:
             return self._update_until_ready(functools.partial(update_state, run), run, args, kwargs)
@@ -190,19 +189,14 @@ class _PatchedLoop:
                 self.errors[str(ti.id)] = result.error
             return result
 
-        untyped_targets: tuple[Any, Any, Any] = (DagRun, definitions, supervisor)
-        run_class, dag_module, supervisor_module = untyped_targets
-        run_class.update_state = update_run_state
-        dag_module._run_task = run_or_mock_task
-        supervisor_module.in_process_api_server = get_in_process_api
-        try:
+        with (
+            mock.patch.object(DagRun, "update_state", update_run_state),
+            mock.patch.object(definitions, "_run_task", run_or_mock_task),
+            mock.patch.object(supervisor, "in_process_api_server", get_in_process_api),
             # The in-process API server has no plugin, and a test has no newer run.
-            with mock.patch.object(plugin_calls, "fetch_superseding_run", return_value={"run_id": None}):
-                yield
-        finally:
-            run_class.update_state = update_state
-            dag_module._run_task = run_task
-            supervisor_module.in_process_api_server = original_api_factory
+            mock.patch.object(plugin_calls, "fetch_superseding_run", return_value={"run_id": None}),
+        ):
+            yield
 
     def _update_until_ready(self, update_state: Callable[..., Any], run: Any, args: Any, kwargs: Any) -> Any:
         """Update the run's state until a task is ready or the run has finished."""

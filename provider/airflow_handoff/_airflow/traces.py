@@ -122,7 +122,6 @@ def get_current_traceparent() -> str | None:
     if not is_recording():
         return None
     from opentelemetry import trace
-    from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
     span = trace.get_current_span()
     if not span.get_span_context().is_valid:
@@ -130,9 +129,7 @@ def get_current_traceparent() -> str | None:
     if not HAS_GLOBAL_TRACER and not span.is_recording():
         # On Airflow 3.1, a worker that the scheduler forks inherits the context of an unrelated task.
         return None
-    carrier: dict[str, str] = {}
-    TraceContextTextMapPropagator().inject(carrier)
-    return carrier.get("traceparent")
+    return build_trace_environment(span).get("TRACEPARENT")
 
 
 def to_nanoseconds(timestamp: datetime | None) -> int | None:

@@ -22,7 +22,6 @@ from airflow_handoff._process import build_allowed_environment
 from airflow_handoff._supervisor import dagbundles, import_errors, native
 from airflow_handoff._supervisor.config import (
     build_settings_environment,
-    get_host_environment,
     read_newest_schema_version,
 )
 from airflow_handoff._supervisor.workload import Workload
@@ -91,7 +90,7 @@ class _DagParser(base.SubprocessCoordinator):
             variables[QUEUE_VARIABLE] = queue
         variables.update(launch.environment)
         variables.update(self.env)
-        environment = build_allowed_environment(get_host_environment(), pass_env=self.pass_env, env=variables)
+        environment = build_allowed_environment(os.environ, pass_env=self.pass_env, env=variables)
         return dict(environment.values)
 
 

@@ -40,10 +40,6 @@ from airflow_handoff.compat.envelopes import import_serde
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_RAW_NEXT_KWARGS
 from airflow_handoff.wire.ending import TERMINAL_TYPE_NAMES
 
-__all__ = ["TaskBridge", "amend_terminal_message", "build_startup_details", "deserialize_value"]
-
-_UNSUPPORTED_REQUESTS = frozenset({"ResendLoggingFD"})
-
 
 @functools.cache
 def _get_request_adapter() -> Any:
@@ -96,7 +92,7 @@ class TaskBridge:
         from airflow.sdk.exceptions import AirflowRuntimeError
 
         name = type(model).__name__
-        if name in _UNSUPPORTED_REQUESTS:
+        if name == "ResendLoggingFD":
             return build_error_reply("file descriptors cannot be sent over TCP", 400)
         if name == "CreateHITLDetailPayload":
             self.last_hitl_request = model.model_dump(exclude={"type"})
@@ -296,7 +292,7 @@ def _build_field_copier(*names: str) -> Callable[[Any, Mapping[str, Any]], Any]:
 
 def _merge_outlets(message: Any, body: Mapping[str, Any]) -> Any:
     """Add the program's outlets to those of the Dag."""
-    program_message = _get_request_adapter().validate_python(_convert_outlets_to_dicts(body))
+    program_message = _get_request_adapter().validate_python(body)
     dag_outlets = {(outlet.name, outlet.uri) for outlet in message.task_outlets or []}
     added_outlets = [
         outlet
@@ -329,14 +325,3 @@ def deserialize_value(value: Any) -> Any:
     if isinstance(value, list):
         return [deserialize_value(item) for item in value]
     return value
-
-
-def _convert_outlets_to_dicts(body: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a message with the outlets as maps."""
-    outlets = []
-    for outlet in body.get("task_outlets") or []:
-        if isinstance(outlet, Mapping):
-            outlets.append(outlet)
-        else:
-            outlets.append({"name": outlet.name, "uri": outlet.uri, "type": outlet.type})
-    return {**body, "task_outlets": outlets}

@@ -7,8 +7,7 @@ import functools
 import getpass
 import importlib.resources
 import json
-import os
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from airflow_handoff.compat.versions import (
@@ -22,16 +21,6 @@ from airflow_handoff.exceptions import EnvironmentUnfit
 
 require_airflow("Running non-Python tasks")
 
-__all__ = [
-    "HAS_COORDINATORS",
-    "SCHEMA_WITH_ARGUMENTS",
-    "BaseCoordinator",
-    "NoCoordinators",
-    "build_settings_environment",
-    "get_host_environment",
-    "list_candidate_schemas",
-    "read_json_option",
-]
 
 #: The schema to use on Airflow versions that do not have versioned schemas.
 _BRIDGED_SCHEMA = "2026-06-16"
@@ -63,7 +52,7 @@ class NoCoordinators(EnvironmentUnfit):
 
 
 if TYPE_CHECKING or HAS_COORDINATORS:
-    from airflow.sdk.execution_time.coordinator import BaseCoordinator
+    from airflow.sdk.execution_time.coordinator import BaseCoordinator as BaseCoordinator
 else:
 
     class BaseCoordinator:
@@ -190,11 +179,6 @@ def is_current_user(user: str) -> bool:
     with contextlib.suppress(KeyError, OSError):  # A container's user may have no name.
         return user == getpass.getuser()
     return False
-
-
-def get_host_environment() -> Mapping[str, str]:
-    """Return the environment of this process."""
-    return os.environ
 
 
 def read_json_option(section: str, name: str) -> Any:

@@ -178,11 +178,6 @@ def has_jinja(value: object) -> bool:
     return has_expression or bool(_STATEMENT_PATTERN.search(value))
 
 
-def list_ignored_settings() -> list[str]:
-    """Return the settings of this host that Airflow applies to Python tasks only."""
-    return ["[core] default_impersonation"] if get_default_impersonation() else []
-
-
 class Stub(NamedTuple):
     """A stub task and its ignored options."""
 
@@ -199,9 +194,11 @@ def read_stubs_by_queue() -> dict[str, list[Stub]]:
     """
     from airflow_handoff._store import dags
 
+    # Airflow applies this setting of the host to Python tasks only.
+    ignored_settings = ["[core] default_impersonation"] if get_default_impersonation() else []
     stubs_by_queue: dict[str, list[Stub]] = {}
     for task in dags.read_all_tasks():
         if task.operator_name == "@task.stub":
-            stub = Stub(task.dag_id, task.task_id, [*list_ignored_options(task), *list_ignored_settings()])
+            stub = Stub(task.dag_id, task.task_id, [*list_ignored_options(task), *ignored_settings])
             stubs_by_queue.setdefault(str(task.queue or "default"), []).append(stub)
     return stubs_by_queue

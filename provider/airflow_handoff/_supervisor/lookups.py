@@ -104,14 +104,9 @@ class Lookups:
             return False
         return f"{prefix}_{self.team_name}___{secret_id}".upper() in self._environment_names
 
-    def _select_backends(self, request: Any) -> list[Any]:
-        if self._is_in_environment(request):
-            return self._backends
-        return self._other_backends
-
     def _read_from_worker_secrets(self, request: Any) -> RuntimeReply | None:
         try:
-            backends = self._select_backends(request)
+            backends = self._backends if self._is_in_environment(request) else self._other_backends
         except Exception as error:
             message = f"Cannot load the worker's secrets backend: {type(error).__name__}: {error}"
             return build_error_reply(message, status_code=None)

@@ -15,9 +15,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from airflow_handoff._supervisor.config import (
-    HAS_COORDINATORS,
     SCHEMA_WITH_ARGUMENTS,
-    BaseCoordinator,
     NoCoordinators,
     get_custom_xcom_backend,
     get_state_store_backend,
@@ -36,14 +34,13 @@ from airflow_handoff._supervisor.masking import (
 from airflow_handoff._supervisor.probe import check_supervisor_api
 from airflow_handoff._supervisor.replies import (
     BadRequest,
-    LogWriter,
     RuntimeReply,
     build_error_reply,
     convert_validation_error,
     sanitize_request_body,
 )
 from airflow_handoff._supervisor.workload import Workload
-from airflow_handoff.compat.versions import HAS_REPORTED_TIMEOUT, HAS_TERMINATION_RECEIPT
+from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_REPORTED_TIMEOUT, HAS_TERMINATION_RECEIPT
 
 if HAS_COORDINATORS:
     check_supervisor_api()
@@ -63,8 +60,6 @@ from airflow_handoff._supervisor.backend_process import BackendError, BackendPro
 from airflow_handoff._supervisor.logs import build_log_writer
 from airflow_handoff._supervisor.state_stores import StateBackend
 from airflow_handoff._supervisor.xcoms import XComBackend
-
-__all__ = ["BadRequest", "BaseCoordinator", "LogWriter", "RuntimeReply", "TaskSupervisor"]
 
 RESOLVED_ARGUMENT_KINDS = ("literal", "xcom")
 _worker_log = structlog.get_logger(logger_name="airflow_handoff.coordinators")

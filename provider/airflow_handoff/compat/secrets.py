@@ -7,17 +7,16 @@ from collections.abc import Collection
 from typing import Any
 
 from airflow_handoff.compat.masking import Masker
+from airflow_handoff.compat.settings import read_airflow_option
 
 
 def read_link_keys() -> str:
     """Return ``[handoff] secret_key`` from any source, including commands and secrets backends, or ""."""
-    from airflow.configuration import conf
-
-    secret_key = conf.get("handoff", "secret_key", fallback="")
+    secret_key = read_airflow_option("handoff", "secret_key")
     if not secret_key:
         _load_provider_options()
-        secret_key = conf.get("handoff", "secret_key", fallback="")
-    return str(secret_key or "")
+        secret_key = read_airflow_option("handoff", "secret_key")
+    return secret_key
 
 
 @functools.cache
@@ -32,9 +31,7 @@ def _load_provider_options() -> None:
 
 def read_api_secret() -> str:
     """Return ``[api] secret_key``, which all API servers in a deployment share."""
-    from airflow.configuration import conf
-
-    return str(conf.get("api", "secret_key", fallback="") or "")
+    return read_airflow_option("api", "secret_key")
 
 
 def build_task_masker(not_secret: Collection[str] = ()) -> Masker:

@@ -1,4 +1,4 @@
-"""Read ``[handoff]`` settings, and validate the numeric and boolean ones.
+"""Read settings, and validate the numeric and boolean ones in ``[handoff]``.
 
 An invalid value is logged once and replaced by the default, so that a typo does not fail every task.
 """
@@ -79,6 +79,13 @@ def get_text(name: str) -> str:
 def parse_boolean(text: str) -> bool | None:
     """Parse a boolean as Airflow does, which ignores a comment after it. Return ``None`` if it is invalid."""
     return _BOOLEANS.get(text.partition("#")[0].strip().lower())
+
+
+def read_airflow_option(section: str, name: str) -> str:
+    """Return an option of any section as a string, which is empty if the option is not set."""
+    from airflow.configuration import conf
+
+    return str(conf.get(section, name, fallback="") or "")
 
 
 def _read_option(name: str) -> str:

@@ -5,10 +5,11 @@ from __future__ import annotations
 import re
 import sys
 from pathlib import Path
-from typing import Any
 
 from airflow.sdk.bases.decorator import DecoratedOperator, TaskDecorator, task_decorator_factory
 from airflow.sdk.definitions.decorators import TaskDecoratorCollection
+
+from airflow_handoff.compat.envelopes import import_serde
 
 __all__ = [
     "DecoratedOperator",
@@ -29,11 +30,7 @@ def allow_deserialization(cls: type) -> None:
     registered without the path hash, so its XComs remain readable if the file moves or its bundle changes.
     If a process loads several files of one name, the later ones keep their hash.
     """
-    serde: Any
-    try:
-        from airflow.sdk import serde
-    except ImportError:  # Airflow 3.1
-        from airflow.serialization import serde  # type: ignore[no-redef,attr-defined]
+    serde = import_serde()
     # Version 0.1 stored the name with the hash.
     serde._extra_allowed.add(f"{cls.__module__}.{cls.__qualname__}")
     alias = _DAG_MODULE_PREFIX.sub("handoff_dag_file_", cls.__module__)

@@ -17,17 +17,16 @@ import msgspec
 
 from airflow_handoff._process import build_allowed_environment
 from airflow_handoff._supervisor.config import (
-    HAS_COORDINATORS,
     BaseCoordinator,
     NoCoordinators,
     build_settings_environment,
-    get_host_environment,
     list_candidate_schemas,
     read_newest_schema_version,
 )
 from airflow_handoff._supervisor.native import is_native_dag_file
 from airflow_handoff._supervisor.workload import Workload
 from airflow_handoff._utils.suggestions import format_suggestion
+from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.coordinators.arguments import check_accepts_arguments
 from airflow_handoff.coordinators.languages import (
     Executables,
@@ -308,7 +307,7 @@ class SubprocessCoordinator(Language, Coordinator):
         version, policy_note = apply_schema_policy(self.schema_policy, schema, list_candidate_schemas(schema))
         notes.append((logging.INFO, f"Starting {launch.what or launch.command[0]}: {policy_note}"))
         environment = build_allowed_environment(
-            get_host_environment(),
+            os.environ,
             pass_env=self.pass_env,
             env={**build_settings_environment(self.logging_settings), **launch.environment, **self.env},
         )

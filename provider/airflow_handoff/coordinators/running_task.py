@@ -8,7 +8,8 @@ import time
 from collections.abc import Mapping
 from typing import Any
 
-from airflow_handoff._supervisor.task import BadRequest, TaskSupervisor
+from airflow_handoff._supervisor.replies import BadRequest
+from airflow_handoff._supervisor.task import TaskSupervisor
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.wire.ending import TERMINAL_TYPE_NAMES
 

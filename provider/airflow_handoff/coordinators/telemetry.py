@@ -7,11 +7,11 @@ Only IDs, timings and counts are recorded, never log lines, values or arguments.
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping
 from datetime import timedelta
 from typing import Any
 
 from airflow_handoff._airflow import traces
+from airflow_handoff.compat.comms import get_map_index
 
 #: The name of the span: one for each run of a program.
 SPAN_NAME = "handoff.program"
@@ -26,25 +26,22 @@ class RunTelemetry:
     Telemetry for one run of a program. These methods never raise.
 
     :param coordinator: The class name of the coordinator.
-    :param ti: The task instance, as a mapping or Airflow's model.
+    :param ti: The task instance.
     """
 
     def __init__(self, coordinator: str, ti: Any) -> None:
         self._coordinator = coordinator
         self._launched_at: float | None = None
         self._request_count = self._bytes_received = self._bytes_sent = 0
-        map_index = _get_field(ti, "map_index")
-        if map_index is None:
-            map_index = -1
         attributes: dict[str, str | int] = {
-            "airflow.dag_id": str(_get_field(ti, "dag_id")),
-            "airflow.dag_run.run_id": str(_get_field(ti, "run_id")),
-            "airflow.task_id": str(_get_field(ti, "task_id")),
-            "airflow.task_instance.map_index": int(map_index),
-            "airflow.task_instance.try_number": int(_get_field(ti, "try_number") or 1),
+            "airflow.dag_id": str(ti.dag_id),
+            "airflow.dag_run.run_id": str(ti.run_id),
+            "airflow.task_id": str(ti.task_id),
+            "airflow.task_instance.map_index": get_map_index(ti),
+            "airflow.task_instance.try_number": int(ti.try_number or 1),
             "handoff.coordinator": coordinator,
         }
-        carrier = None if traces.get_current_traceparent() else _get_field(ti, "context_carrier")
+        carrier = None if traces.get_current_traceparent() else getattr(ti, "context_carrier", None)
         self._span = traces.start_span(SPAN_NAME, carrier=carrier, attributes=attributes)
 
     def record_launch(self) -> dict[str, str]:
@@ -96,9 +93,3 @@ class RunTelemetry:
         }
         error = state if state in ("failed", "up_for_retry") else None
         traces.end_span(span, attributes, error=error)
-
-
-def _get_field(ti: object, name: str) -> Any:
-    if isinstance(ti, Mapping):
-        return ti.get(name)
-    return getattr(ti, name, None)

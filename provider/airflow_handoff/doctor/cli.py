@@ -11,7 +11,7 @@ import click
 
 from airflow_handoff._utils.output import json_option, reserve_stdout
 from airflow_handoff._utils.text import format_count_with_noun
-from airflow_handoff.doctor.finding import DoctorFinding
+from airflow_handoff.doctor.finding import UPGRADE_ADVICE, DoctorFinding
 
 _DATABASE_URL_VARIABLE = "AIRFLOW__DATABASE__SQL_ALCHEMY_CONN"
 
@@ -46,8 +46,7 @@ def doctor(as_json: bool, no_probe: bool, everything: bool) -> None:
             from airflow_handoff.doctor.examination import run_all_checks
         except ImportError as error:
             message = f"Dags with approvals cannot run, but other Dags can: {error}"
-            advice = "upgrade Handoff, or use a supported Airflow version"
-            findings = [DoctorFinding("airflow-incompatible", "error", "plugin", message, advice)]
+            findings = [DoctorFinding("airflow-incompatible", "error", "plugin", message, UPGRADE_ADVICE)]
         else:
             findings = run_all_checks(
                 probing=not no_probe, progress=lambda line: click.echo(f"... {line}", err=True)

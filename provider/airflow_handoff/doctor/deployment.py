@@ -5,27 +5,10 @@ from __future__ import annotations
 import importlib.metadata
 import platform
 
-from airflow_handoff._supervisor.config import HAS_COORDINATORS, read_json_option
-from airflow_handoff._supervisor.limits import Stub, read_stubs_by_queue
 from airflow_handoff.compat import settings
 from airflow_handoff.compat.secrets import read_link_keys
 from airflow_handoff.compat.versions import get_installed_versions
-from airflow_handoff.doctor.queues import find_coordinator_problem
 from airflow_handoff.get_provider_info import get_provider_info
-
-__all__ = [
-    "HAS_COORDINATORS",
-    "Stub",
-    "describe_invalid_settings",
-    "find_coordinator_problem",
-    "is_plugin_registered",
-    "read_json_option",
-    "read_link_key_strings",
-    "read_option",
-    "read_stubs_by_queue",
-    "read_versions",
-]
-
 
 _DISTRIBUTIONS = (
     "apache-airflow-core",
@@ -36,17 +19,10 @@ _DISTRIBUTIONS = (
 )
 
 
-def read_option(section: str, name: str) -> str:
-    """Return an option as a string, which is empty if the option is not set."""
-    from airflow.configuration import conf
-
-    return str(conf.get(section, name, fallback="") or "")
-
-
 def read_versions() -> dict[str, str]:
     """Return the installed versions of the relevant distributions and of Python, by name."""
     names = list(_DISTRIBUTIONS)
-    auth_manager = read_option("core", "auth_manager")
+    auth_manager = settings.read_airflow_option("core", "auth_manager")
     if auth_manager.startswith("airflow.providers."):
         names.append(f"apache-airflow-providers-{auth_manager.split('.')[2]}")
     elif not auth_manager.endswith(".SimpleAuthManager"):
@@ -74,8 +50,6 @@ def describe_invalid_settings() -> list[str]:
     errors = []
     declared_options = get_provider_info()["config"]["handoff"]["options"]
     for name, (lowest, highest) in settings.BOUNDS.items():
-        if name not in declared_options:
-            continue
         value = str(conf.get("handoff", name, fallback=settings.get_default(name)))
         if value == settings.get_default(name):
             continue

@@ -11,6 +11,7 @@ from airflow_handoff._airflow import accounts, assignees
 from airflow_handoff._schema import keys
 from airflow_handoff._store import inbox, variables
 from airflow_handoff._store.records import RequestRecord, TaskKey
+from airflow_handoff.compat.settings import read_airflow_option
 from airflow_handoff.compat.untested import describe_untested_version
 from airflow_handoff.compat.versions import HAS_PARAM_SCHEMAS, IS_UNTESTED, LATEST_TESTED
 from airflow_handoff.coordinators.languages import Language
@@ -59,7 +60,7 @@ def check_server() -> Iterator[DoctorFinding]:
         yield DoctorFinding(
             "no-plugin", "error", "plugin", "the 'handoff' plugin is not registered with Airflow", advice
         )
-    url = urlsplit(deployment.read_option("api", "base_url"))
+    url = urlsplit(read_airflow_option("api", "base_url"))
     if not url.geturl() and not deployment.read_link_key_strings():
         # This is Airflow's default. A notification that fails without it is reported as nobody-told.
         yield DoctorFinding(

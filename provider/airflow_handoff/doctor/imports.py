@@ -13,10 +13,9 @@ from typing import Any
 
 from airflow_handoff._utils.textfile import load_yaml
 from airflow_handoff.compat.versions import IS_LATEST_OR_NEWER
-from airflow_handoff.doctor.finding import DoctorFinding
+from airflow_handoff.doctor.finding import UPGRADE_ADVICE, DoctorFinding
 
 _PACKAGE_ROOT = Path(__file__).parents[1]
-_ADVICE = "upgrade Handoff, or use a supported Airflow version"
 
 
 def check_imports() -> Iterator[DoctorFinding]:
@@ -26,7 +25,7 @@ def check_imports() -> Iterator[DoctorFinding]:
     for module, names in load_private_names().items():
         for name in sorted(set(names) - _read_module_names(module)):
             message = "no longer exists, but Handoff depends on it"
-            yield DoctorFinding("airflow-incompatible", "error", f"{module}.{name}", message, _ADVICE)
+            yield DoctorFinding("airflow-incompatible", "error", f"{module}.{name}", message, UPGRADE_ADVICE)
     for (module, name), importers in _collect_required_imports().items():
         try:
             with warnings.catch_warnings():
@@ -34,7 +33,7 @@ def check_imports() -> Iterator[DoctorFinding]:
                 getattr(__import__(module, fromlist=[name]), name)
         except (ImportError, AttributeError):
             message = f"cannot be imported, but is required by {', '.join(sorted(importers))}"
-            yield DoctorFinding("airflow-incompatible", "error", f"{module}.{name}", message, _ADVICE)
+            yield DoctorFinding("airflow-incompatible", "error", f"{module}.{name}", message, UPGRADE_ADVICE)
 
 
 def load_private_names() -> dict[str, list[str]]:

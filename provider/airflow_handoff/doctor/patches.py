@@ -14,8 +14,7 @@ from airflow_handoff._airflow import routes
 from airflow_handoff._airflow.patches import PATCHES, Patch
 from airflow_handoff._supervisor.native import find_unmapped_bundles
 from airflow_handoff._supervisor.probe import find_incompatibilities
-from airflow_handoff.compat.settings import get_boolean
-from airflow_handoff.doctor import deployment
+from airflow_handoff.compat.settings import get_boolean, read_airflow_option
 from airflow_handoff.doctor.finding import START_CHECK_REMEDY, UPGRADE_ADVICE, DoctorFinding
 
 #: What is possible while each setting is off.
@@ -77,7 +76,7 @@ def check_guards() -> Iterator[DoctorFinding]:
 def check_execution_api() -> Iterator[DoctorFinding]:
     """Ask the server in ``[core] execution_api_server_url``, if any, whether it checks task starts."""
     subject = "[core] execution_api_server_url"
-    url = deployment.read_option("core", "execution_api_server_url")
+    url = read_airflow_option("core", "execution_api_server_url")
     if not url.startswith(("http://", "https://")):
         return
     try:
@@ -108,10 +107,10 @@ def _fetch_status(url: str) -> int:
     """Return the status of a GET request, unless it is a server error."""
     context = ssl.create_default_context()
     for option in ("ssl_cert", "ssl_ca_file"):  # Workers trust these too.
-        if path := deployment.read_option("api", option):
+        if path := read_airflow_option("api", option):
             context.load_verify_locations(path)
-    if certificate := deployment.read_option("api", "client_ssl_cert"):
-        context.load_cert_chain(certificate, deployment.read_option("api", "client_ssl_key") or None)
+    if certificate := read_airflow_option("api", "client_ssl_cert"):
+        context.load_cert_chain(certificate, read_airflow_option("api", "client_ssl_key") or None)
     opener = urllib.request.build_opener(urllib.request.HTTPSHandler(context=context), _NoRedirects)
     try:
         with opener.open(url, timeout=10) as response:

@@ -17,15 +17,16 @@ from airflow_handoff._supervisor.config import (
     get_custom_xcom_backend,
     get_state_store_backend,
     list_candidate_schemas,
+    read_json_option,
 )
+from airflow_handoff._supervisor.limits import Stub, read_stubs_by_queue
 from airflow_handoff._utils.suggestions import format_suggestion
 from airflow_handoff._utils.text import format_count_with_noun
 from airflow_handoff.bundles.index import NOT_PACKED_ADVICE, NOT_PACKED_REASON, Catalogue
 from airflow_handoff.coordinators.languages import Language
 from airflow_handoff.coordinators.launch import UnsupportedSchema, apply_schema_policy
-from airflow_handoff.doctor import deployment
 from airflow_handoff.doctor.finding import DoctorFinding
-from airflow_handoff.doctor.queues import find_class_problem
+from airflow_handoff.doctor.queues import find_class_problem, find_coordinator_problem
 
 #: Maps a phrase in a coordinator's configuration error to a check code and advice.
 _PROBLEMS = (
@@ -41,7 +42,7 @@ _INTERPRETER_ATTRIBUTES = ("java_executable", "node_executable", "python_executa
 def load_json_option(section: str, option: str) -> tuple[Mapping[str, Any], list[DoctorFinding]]:
     """Read an option that contains a JSON object."""
     try:
-        value = deployment.read_json_option(section, option)
+        value = read_json_option(section, option)
     except ValueError as error:
         return {}, [DoctorFinding("not-json", "error", f"[{section}] {option}", str(error), "use valid JSON")]
     if isinstance(value, Mapping):
@@ -58,7 +59,7 @@ def instantiate_coordinators(
     findings: list[DoctorFinding] = []
     for name in specs:
         subject = f"[{section}] {option} {name!r}"
-        problem = deployment.find_coordinator_problem(name, specs, f"[{section}] {option}")
+        problem = find_coordinator_problem(name, specs, f"[{section}] {option}")
         if problem:
             is_about_keyword = find_class_problem(name, specs, f"[{section}] {option}") is None
             check = "misspelt-keyword" if is_about_keyword else "misspelt-class"
@@ -137,7 +138,7 @@ def check_stub_queues(
 ) -> Iterator[DoctorFinding]:
     """Check that each stub task has a coordinator and a program."""
     try:
-        stubs_by_queue = deployment.read_stubs_by_queue()
+        stubs_by_queue = read_stubs_by_queue()
     except Exception:
         message = "the queues of stub tasks were not checked, because this process cannot read the database"
         advice = "run the doctor on a host with database access, or try one stub task of each queue"
@@ -185,7 +186,7 @@ def _check_bypassed_backends(queues: Sequence[str]) -> Iterator[DoctorFinding]:
             yield DoctorFinding(check, "warning", setting, message, advice)
 
 
-def _check_ignored_options(tasks: Sequence[deployment.Stub]) -> Iterator[DoctorFinding]:
+def _check_ignored_options(tasks: Sequence[Stub]) -> Iterator[DoctorFinding]:
     """Report task options that have no effect on stubs."""
     for task in tasks:
         if task.ignored_options:
@@ -194,7 +195,7 @@ def _check_ignored_options(tasks: Sequence[deployment.Stub]) -> Iterator[DoctorF
             yield DoctorFinding("unheeded", "warning", f"{task.dag_id}.{task.task_id}", message, advice)
 
 
-def _check_programs_exist(coordinator: object, tasks: Sequence[deployment.Stub]) -> Iterator[DoctorFinding]:
+def _check_programs_exist(coordinator: object, tasks: Sequence[Stub]) -> Iterator[DoctorFinding]:
     """Find stub tasks that no bundle implements. JARs are skipped because they do not declare tasks."""
     if not isinstance(coordinator, Language) or coordinator.finds_itself or not coordinator.roots:
         return

@@ -23,10 +23,10 @@ from click.testing import CliRunner
 from tests.unit.bundles.artifacts import executable, metadata
 from tests.unit.bundles.damaged import broken, flip, tail
 
+from airflow_handoff._supervisor.limits import Stub
 from airflow_handoff.compat.versions import HAS_COORDINATORS
-from airflow_handoff.doctor import deployment, examination
+from airflow_handoff.doctor import deployment, examination, runtimes
 from airflow_handoff.doctor.cli import doctor
-from airflow_handoff.doctor.deployment import Stub
 from airflow_handoff.doctor.examination import run_all_checks
 from airflow_handoff.doctor.finding import DoctorFinding
 from airflow_handoff.exceptions import HandoffError
@@ -44,7 +44,7 @@ HEAD = (ROOT / "tests" / "runtimes" / "kit.py").read_text()
 def _apart(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     monkeypatch.setenv("AIRFLOW__API__BASE_URL", "https://airflow.example.org")
-    monkeypatch.setattr(deployment, "read_stubs_by_queue", dict)
+    monkeypatch.setattr(runtimes, "read_stubs_by_queue", dict)
     # These are slow, and do not depend on the configuration. tests/model/test_installation.py runs them.
     monkeypatch.setattr(examination, "check_imports", list)
     monkeypatch.setattr(examination.patches, "check_patches", list)
@@ -112,7 +112,7 @@ def test_a_misspelled_queue_is_reported(configure, monkeypatch):
     """Covers an unmapped queue and a queue with an unknown coordinator."""
     configure({"java": entry(PYTHON, module="m")}, {"java": "java", "other": "jva"})
     monkeypatch.setattr(
-        deployment, "read_stubs_by_queue", lambda: {"jva": [Stub("d", "t")], "java": [Stub("d", "u")]}
+        runtimes, "read_stubs_by_queue", lambda: {"jva": [Stub("d", "t")], "java": [Stub("d", "u")]}
     )
     one = found("misspelt-queue", probing=False)
     assert "(d.t); did you mean 'java'?" in one.said
@@ -124,7 +124,7 @@ def test_stub_tasks_without_a_program_are_reported(configure, monkeypatch, tmp_p
     executable(tmp_path / "prices", "prices")
     configure({"c": entry(EXECUTABLE, executables_root=str(tmp_path))}, {"c": "c"})
     used = [Stub("prices", "one", ["outlets"]), Stub("prices", "tow"), Stub("price", "one")]
-    monkeypatch.setattr(deployment, "read_stubs_by_queue", lambda: {"c": used})
+    monkeypatch.setattr(runtimes, "read_stubs_by_queue", lambda: {"c": used})
     reported = {one.subject: one.said for one in run_all_checks(probing=False) if one.check == "no-program"}
     assert reported == {
         "prices.tow": "the Dag's bundle does not contain this task; did you mean 'two'?",
@@ -151,7 +151,7 @@ def test_xcom_backend_with_stub_tasks(configure, monkeypatch, tmp_path):
         ("airflow.sdk.execution_time.xcom.BaseXCom", others, []),
     ):
         monkeypatch.setenv("AIRFLOW__CORE__XCOM_BACKEND", backend)
-        monkeypatch.setattr(deployment, "read_stubs_by_queue", used.copy)
+        monkeypatch.setattr(runtimes, "read_stubs_by_queue", used.copy)
         findings = [one for one in run_all_checks(probing=False) if one.check == "xcom-backend"]
         assert [one.level for one in findings if backend in one.said] == expected
 
@@ -325,7 +325,7 @@ def test_queues_that_cannot_be_read(configure, monkeypatch):
         raise OSError("no database")
 
     configure({"mine": entry(PYTHON, module="m")})
-    monkeypatch.setattr(deployment, "read_stubs_by_queue", unreachable)
+    monkeypatch.setattr(runtimes, "read_stubs_by_queue", unreachable)
     assert found("queues-unread", probing=False).level == "warning"
     assert found("coordinator", probing=False).level == "ok"
 
