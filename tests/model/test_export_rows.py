@@ -248,14 +248,13 @@ def test_email_has_the_decision_before_the_rows(airflow, hooks, body):
         """Manager?"""
         return {"amount": 5}
 
-    def second() -> PaymentRun:
+    def second(approved) -> PaymentRun:
         return invoices.build_payment_run(60)
 
     hooks[0]["notifiers"].append(RequestMail(people=["eve@example.com"], signed=False))  # She has no account.
 
     def build():
-        manager = task.approval(edit=True, body=body)(first)()
-        manager >> task.approval(**hooks[0])(second)()
+        task.approval(**hooks[0])(second)(task.approval(edit=True, body=body)(first)())
 
     Payments(airflow, build).answer("first", "Approve", amount=7654321, comment="After the credit note")
     emails = {one["To"]: one for one in airflow.emails}

@@ -74,7 +74,7 @@ def test_inbox_finds_only_the_mapped_item_with_the_row(airflow):
 
     run = Payments(airflow, lambda: task.approval(**TABLE)(review).expand(start=[0, 150]))
     (row,) = read_list_rows(run, "inbox", "bob", text="INV-0299")
-    assert "review[1]" in row
+    assert "item 2" in row
 
 
 @pytest.fixture(scope="module")
