@@ -117,7 +117,8 @@ class ApprovalEffect(RoutingEffect):
         if self._continues_on_reject:
             skipping.exclude_tasks(self.task, self.context, value, targets=[], later_tasks=False)
         elif approved:
-            reject_tasks = skipping.select_direct_downstream(self.task, self._reject_branch)
+            children = dagchecks.list_skippable_tasks(self.task, all_levels=False)
+            reject_tasks = [child for child in children if child.task_id in self._reject_branch]
             skipping.exclude_tasks(self.task, self.context, value, reject_tasks, later_tasks=False)
         else:
             respondent_name = answer.respondent.name if answer.respondent else None

@@ -325,7 +325,7 @@ class ResultRequest(FunctionRequest):
         if self.task.APPROVE not in answer.chosen_options:
             return None  # A rejected result is never passed downstream.
         try:
-            release = self.held_result.compute_approved_release(state, answer)
+            release = self.held_result.compute_release(state, answer.params_input)
         except ResultChanged as change:
             self._recompute_and_reopen(state, answer, f"Asked again: {change.reason}")
         if release.result is not None and state.result_round < state.round:

@@ -127,14 +127,15 @@ class ResultReader:
         return self._convert_field(value) if is_in_model else value
 
     def _convert_field(self, value: Any) -> Any:
-        from airflow_handoff._results import outputs as model_outputs
+        from airflow_handoff._results.forms.form_secrets import has_secret
+        from airflow_handoff._results.outputs import convert_field
 
-        if model_outputs.is_withheld(value):
+        if has_secret(value):
             raise WiringError(
                 f"{self._reader.task_id} reads {self._describe()}, which has a secret and is withheld. "
                 "Pass the whole result."
             )
-        return model_outputs.convert_field(value)
+        return convert_field(value)
 
     def _describe(self) -> str:
         keys = "".join(f"[{key!r}]" for key in self._path)

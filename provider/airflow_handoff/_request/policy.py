@@ -82,7 +82,8 @@ def split_policy(written: Mapping[str, Any]) -> UnresolvedPolicy:
     for name in callables.keys() - {"revise", "approve_if", "resolver"}:
         callables[name] = parse_notifiers(callables[name], name)
     callables |= _subscribe_event_notifiers(callables)
-    return UnresolvedPolicy(fields, callables, tuple(map(_parse_step_notifiers, steps)), hours)
+    step_notifiers = (None if step.notifiers is None else parse_notifiers(step.notifiers) for step in steps)
+    return UnresolvedPolicy(fields, callables, tuple(step_notifiers), hours)
 
 
 def build_policy(
@@ -99,12 +100,6 @@ def build_policy(
     if not (policy.fields or policy.callables or policy.business_hours or requires_comment):
         return None
     return policy
-
-
-def _parse_step_notifiers(step: EscalationStep) -> tuple[Notifier, ...] | None:
-    if step.notifiers is None:
-        return None
-    return parse_notifiers(step.notifiers)
 
 
 def is_templated_field(name: str, value: object) -> bool:

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from airflow_handoff._airflow import metrics, plugin_calls
-from airflow_handoff._request import outcomes, superseding, suspend, telemetry
+from airflow_handoff._request import outcomes, suspend, telemetry
 from airflow_handoff._request.errors import HumanTimeout, RequestWithdrawn
 from airflow_handoff._request.outcomes import DecidedRequest
 from airflow_handoff._request.session import RequestSession
@@ -149,7 +149,10 @@ def report_outcome(
     if state.events:
         telemetry.emit_request_span(context, state, outcome, answer, timedout=timedout, error=code)
     if session.policy.fields.get("supersede") and outcome in APPROVED_OUTCOMES:
-        superseding.cancel_older_requests(ti, state.approval_key)
+        try:
+            plugin_calls.resume_older_requests(ti, state.approval_key)  # They then cancel themselves.
+        except Exception as error:
+            session.log.warning("Older requests will be cancelled only when they next resume: %s", error)
     session.notifications.announce_outcome(state, outcome, answer, timedout=timedout, explanation=explanation)
 
 

@@ -36,16 +36,14 @@ _DETAIL_ATTRIBUTES: dict[str, str] = {
 }
 
 
-def record_event(
-    state: RequestState, name: EventName, detail: object = "", *, at: datetime | None = None
-) -> RequestState:
+def record_event(state: RequestState, name: EventName, detail: object = "") -> RequestState:
     """Append an event to the state if tracing is enabled.
 
     :param detail: A code or number. Never user-provided text.
     """
     if not traces.is_recording():
         return state
-    state = state.add_event(TraceEvent(at=at or datetime.now(UTC), name=name, detail=str(detail)))
+    state = state.add_event(TraceEvent(at=datetime.now(UTC), name=name, detail=str(detail)))
     if state.asked_in:
         return state
     return state.model_copy(update={"asked_in": traces.get_current_traceparent()})

@@ -16,12 +16,13 @@ from decimal import Decimal
 from typing import Any
 
 from pendulum import FixedTimezone
-from pydantic import RootModel, TypeAdapter
+from pydantic import RootModel
 from pydantic_core import to_jsonable_python
 
 from airflow_handoff._request.attempts.once import OnceResult, TypePaths
 from airflow_handoff._request.functions import await_result, is_event_loop_running
 from airflow_handoff._results import keys
+from airflow_handoff._results.values import build_adapter
 from airflow_handoff.compat import secrets
 from airflow_handoff.compat.errors import AirflowFailException
 from airflow_handoff.hitl.fields.base import Path
@@ -112,16 +113,11 @@ def restore_types(json_value: Any, paths: TypePaths) -> Any:
 def _parse_text(type_name: str, text: str) -> object:
     if type_name == "decimal":  # Pydantic would refuse NaN and infinity.
         return Decimal(text)
-    value = _build_adapter(type_name).validate_python(text)
+    value = build_adapter(_TYPES[type_name]).validate_python(text)
     if isinstance(value, datetime | time) and (offset := value.utcoffset()) is not None:
         # Airflow 3.1 cannot store Pydantic's time zone class, or an offset of the standard library.
         return value.replace(tzinfo=FixedTimezone(int(offset.total_seconds())) if offset else UTC)
     return value
-
-
-@functools.cache
-def _build_adapter(type_name: str) -> TypeAdapter[Any]:
-    return TypeAdapter(_TYPES[type_name])
 
 
 def compute_result(name: str, function: Callable[[], Any]) -> OnceResult:

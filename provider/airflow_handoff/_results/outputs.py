@@ -20,14 +20,9 @@ def read_model_fields(result: Any) -> dict[str, Any]:
     return {name: values[key] for name, key in keys.get_keys_by_name(record).items()}
 
 
-def is_withheld(value: Any) -> bool:
-    """Return whether a field is passed on only inside its model."""
-    return has_secret(value)
-
-
 def encode_fields(fields: Mapping[str, Any]) -> dict[str, Any]:
-    """Return what to push for each field that is not withheld."""
-    return {name: _encode_field(value) for name, value in fields.items() if not is_withheld(value)}
+    """Return what to push for each field. One with a secret is passed on only inside its model."""
+    return {name: _encode_field(value) for name, value in fields.items() if not has_secret(value)}
 
 
 def convert_field(value: Any) -> Any:

@@ -51,10 +51,6 @@ class PendingResult:
     table: ResultTable | None = None
     review: TableReview | None = None
 
-    @property
-    def _table_field(self) -> str | None:
-        return self.table.field if self.table else None
-
     def compute_release(self, form: Mapping[str, FormField], values: Mapping[str, Any]) -> Release:
         """Apply form values, and check that a downstream task would read the outcome.
 
@@ -63,7 +59,7 @@ class PendingResult:
         if not self.fields and self.table is None:
             return Release(self.result, diff={}, table=None, rows={})
         patched_table = self._patch_table(values)
-        old_fields = self._serialize_fields(self.result)
+        old_fields = serialize_fields(self.result, self.table)
         old_values = self._get_form_values(self.result)
         corrected_result, rows = self._apply_corrections(values, patched_table)
         received_result = corrected_result
@@ -83,7 +79,7 @@ class PendingResult:
                 shown_value = mask_passwords(new_values.get(key), form[to_field_name(key)].schema)
                 reason = validated.describe_change(change, secrets.redact_in_task({key: shown_value}))
                 raise ValueError(f"field {change.name!r}: {reason}")
-        new_fields = self._serialize_fields(received_result)
+        new_fields = serialize_fields(received_result, self.table)
         changed_keys = [key for key in old_fields | new_fields if old_fields.get(key) != new_fields.get(key)]
         diff = build_diff(old_fields, new_fields, changed_keys)
         if patched_table is None:
@@ -121,21 +117,20 @@ class PendingResult:
         except Exception as error:  # Pydantic does not convert other exceptions of a validator.
             raise ValueError(f"the corrections cannot be applied: {describe_exception(error)}.") from error
 
-    def _serialize_fields(self, result: Any) -> dict[str, Any]:
-        """Return the JSON value of each field, apart from the table."""
-        if self.table is not None and self.table.field is None:
-            return {}
-        json_result = display.to_jsonable_without(result, self._table_field)
-        if isinstance(json_result, dict):
-            return json_result
-        return {display.VALUE_FIELD: json_result}
-
     def _get_form_values(self, result: Any) -> dict[str, Any]:
         if not self.fields:
             return {}
         if self.result is None:  # One field replaces it as a whole, even with a model or a dictionary.
             return {display.VALUE_FIELD: to_form_value(result)}
-        return corrections.get_form_values(result, self.fields, self._table_field)
+        return corrections.get_form_values(result, self.fields, self.table.field if self.table else None)
+
+
+def serialize_fields(result: Any, table: ResultTable | None) -> dict[str, Any]:
+    """Return the JSON value of each field, apart from the table."""
+    if table is not None and table.field is None:
+        return {}
+    json_result = display.to_jsonable_without(result, table.field if table else None)
+    return json_result if isinstance(json_result, dict) else {display.VALUE_FIELD: json_result}
 
 
 def _read_back(corrected_result: Any, rows: Any, patched_table: PatchedTable | None) -> Any:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import functools
 import sys
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
-from pydantic import RootModel
+from pydantic import RootModel, TypeAdapter
 from pydantic_core import to_jsonable_python
 
 from airflow_handoff._results import keys
@@ -14,6 +15,14 @@ from airflow_handoff.compat import comms
 from airflow_handoff.hitl.fields.base import Path, dump_sorted_json
 
 _JSON_CONTAINERS = frozenset((dict, list))
+#: What Pydantic writes instead of a secret.
+ASTERISKS = "**********"
+
+
+@functools.cache
+def build_adapter(annotation: Any) -> TypeAdapter[Any]:
+    """Return the validator of a type, which is slow to build."""
+    return TypeAdapter(annotation)
 
 
 def to_jsonable(value: object, *, round_trip: bool = False) -> Any:

@@ -8,6 +8,7 @@ Airflow registers them as ``@task.approval``, ``@task.hitl``, ``@task.hitl_entry
 
 from __future__ import annotations
 
+import importlib
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -39,27 +40,21 @@ __all__ = [
     "once",
     "task",
 ]
+#: The module of each of these names.
+_MODULES = {
+    "AskedAnswer": "airflow_handoff.operators.conversation",
+    "NotAsking": "airflow_handoff._kinds.replaying",
+    "Question": "airflow_handoff._kinds.computed",
+    "QuestionsChanged": "airflow_handoff._kinds.replaying",
+    "Review": "airflow_handoff.hitl.rounds",
+    "ReviewComment": "airflow_handoff.hitl.rounds",
+    "ask": "airflow_handoff.operators.conversation",
+    "once": "airflow_handoff.operators.conversation",
+    "task": "airflow.sdk",
+}
 
 
 def __getattr__(name: str) -> Any:
-    if name == "Question":
-        from airflow_handoff._kinds.computed import Question
-
-        return Question
-    if name in ("Review", "ReviewComment"):
-        from airflow_handoff.hitl import rounds
-
-        return getattr(rounds, name)
-    if name == "task":
-        from airflow.sdk import task
-
-        return task
-    if name in ("NotAsking", "QuestionsChanged"):
-        from airflow_handoff._kinds import replaying
-
-        return getattr(replaying, name)
-    if name in __all__:
-        from airflow_handoff.operators import conversation
-
-        return getattr(conversation, name)
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    if name not in _MODULES:
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    return getattr(importlib.import_module(_MODULES[name]), name)

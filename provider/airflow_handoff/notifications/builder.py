@@ -26,7 +26,7 @@ from airflow_handoff.hitl.approvers import (
 )
 from airflow_handoff.hitl.delivery import links
 from airflow_handoff.hitl.delivery.token import LinkClaim, LinkKeys
-from airflow_handoff.hitl.fields import CANONICAL, Formats, rendering
+from airflow_handoff.hitl.fields import CANONICAL, MESSAGE_FORMATS, rendering
 from airflow_handoff.hitl.masking import mask_params
 from airflow_handoff.hitl.presentation import markdown, result, text
 from airflow_handoff.hitl.presentation.checklist import YOU
@@ -325,7 +325,10 @@ def build_notifications(
     state = get_request_state(context)
     now = now or datetime.now(UTC)
     destinations = addresses or {}
-    email_by_recipient = _select_recipients(context, people, now)
+    if people is None:
+        email_by_recipient = find_recipients(context, now)
+    else:
+        email_by_recipient = dict.fromkeys(map(Respondent.from_value, people), "")
     builder = _NotificationBuilder(context, state, base_url, now)
     keys = _load_masked_keys() if signed and state.signed_links else None
     notifications = [builder.build(person=None, address=channel, keys=None) for channel in shared]
@@ -344,14 +347,6 @@ def build_notifications(
                 "Not notifying %s because this notifier has no address for that user.", recipient.name
             )
     return notifications
-
-
-def _select_recipients(
-    context: Context, people: Iterable[Any] | None, now: datetime
-) -> dict[Respondent, str]:
-    if people is None:
-        return find_recipients(context, now)
-    return dict.fromkeys(map(Respondent.from_value, people), "")
 
 
 def _drop_deactivated_users(
@@ -432,17 +427,16 @@ class _NotificationBuilder:
     """Builds the notifications for one event."""
 
     def __init__(self, context: Context, state: RequestState, base_url: str | None, now: datetime) -> None:
-        from airflow.configuration import conf
-
         self._ti: Any = context["ti"]
         self._dag_run: Any = context.get("dag_run")
         self._state = state
-        self._base_url = base_url or conf.get("api", "base_url", fallback="") or ""
+        self._base_url = base_url or settings.read_airflow_option("api", "base_url")
         self._now = now
         self._event = get_event(context)
         run_type = getattr(self._dag_run, "run_type", None)
+        run_type = getattr(run_type, "value", run_type)
         name = getattr(self._dag_run, "triggering_user_name", None)
-        self._started_by = text.describe_run_trigger(name, getattr(run_type, "value", run_type))
+        self._started_by = text.describe_run_trigger(name, run_type)
         run_conf = getattr(self._dag_run, "conf", None) or {}
         run_conf = mask_params(to_jsonable_python(run_conf, fallback=str), _iter_param_schemas(context))
         run_conf = secrets.redact_in_task(run_conf)
@@ -474,10 +468,10 @@ class _NotificationBuilder:
             comms.get_iteration(self._ti),
             dag_name=getattr(context.get("dag"), "dag_display_name", None),
             partition_key=getattr(self._dag_run, "partition_key", None),
-            run_type=getattr(run_type, "value", run_type),
+            run_type=run_type,
             logical_date=getattr(self._dag_run, "logical_date", None),
         )
-        self._origin = origin.describe(Formats("en"))
+        self._origin = origin.describe(MESSAGE_FORMATS)
 
     def _list_logins(self, requester: str | None) -> list[str]:
         """Return the users whom a message can mention."""

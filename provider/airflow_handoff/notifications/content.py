@@ -10,7 +10,7 @@ from airflow_handoff._utils.text import capitalize_first
 from airflow_handoff.compat import secrets
 from airflow_handoff.hitl import PATCH_FIELDS, masking
 from airflow_handoff.hitl.approvers import join_with_and, list_users_at_level
-from airflow_handoff.hitl.fields import Formats, display, resolve_field_type
+from airflow_handoff.hitl.fields import MESSAGE_FORMATS, display, resolve_field_type
 from airflow_handoff.hitl.presentation import result
 from airflow_handoff.hitl.presentation.checklist import NameFormatter
 from airflow_handoff.hitl.presentation.description import Description
@@ -29,8 +29,6 @@ from airflow_handoff.hitl.votes import describe_cast_votes, explain_unneeded_app
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
-#: A recipient's locale is unknown, so values follow the language of the message.
-_FORMATS = Formats("en")
 MAX_CHANGES = 10
 INCOMPLETE_NOTICE = "This message does not show everything. Open the request to review all of it."
 #: A short label for the subject, and sentences for the message.
@@ -112,9 +110,13 @@ def render_form_values(state: RequestState, event: Mapping[str, Any]) -> str:
     values = {
         name: value for name, value in _drop_patch_and_comment(state, values).items() if name not in omitted
     }
-    parts = [display.format_as_markdown(form, build_masker(state)(values), _FORMATS)]
+    parts = [display.format_as_markdown(form, build_masker(state)(values), MESSAGE_FORMATS)]
     if shown_result and repeats_result and not is_open:
-        parts = [result.render_result(shown_result, _FORMATS), result.render_table_and_files(state), *parts]
+        parts = [
+            result.render_result(shown_result, MESSAGE_FORMATS),
+            result.render_table_and_files(state),
+            *parts,
+        ]
     elif repeats_result and omitted:
         parts.append(_describe_correctable_fields(state, omitted))
     if any(parts) and event.get("outcome") in APPROVED_OUTCOMES:
@@ -139,7 +141,7 @@ def describe_final_changes(state: RequestState, event: Mapping[str, Any]) -> lis
     before = display.recover_original_values(form, list_current_votes(state))
     after = event.get("values") or {}
     changes = display.format_changes(
-        form, _drop_patch_and_comment(state, before), after, _FORMATS, build_masker(state)
+        form, _drop_patch_and_comment(state, before), after, MESSAGE_FORMATS, build_masker(state)
     )
     if changes and result.is_hidden_from_messages(state):
         return ["The values were corrected."]
@@ -215,7 +217,7 @@ def _describe_corrections(
         hidden = state.question.form if is_shared else result.get_correction_field_names(state)
     elif is_shared:
         return authors.name_corrections(state, format_name)
-    return authors.describe_corrections(state, _FORMATS, build_masker(state), hidden, format_name)
+    return authors.describe_corrections(state, MESSAGE_FORMATS, build_masker(state), hidden, format_name)
 
 
 def _has_lost_approval(state: RequestState, user: Respondent) -> bool:

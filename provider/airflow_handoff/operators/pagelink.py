@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from airflow.sdk import BaseOperatorLink
 
-from airflow_handoff.compat import comms
+from airflow_handoff.compat import comms, settings
 from airflow_handoff.hitl.delivery.links import build_answer_page_url
 
 if TYPE_CHECKING:
@@ -31,9 +31,7 @@ class AnswerPageLink(BaseOperatorLink):
 
         :param ti_key: The task instance or its key.
         """
-        from airflow.configuration import conf
-
-        base_url = conf.get("api", "base_url", fallback=None)
+        base_url = settings.read_airflow_option("api", "base_url")
         if not base_url:
             return ""
         return build_answer_page_url(
@@ -41,7 +39,7 @@ class AnswerPageLink(BaseOperatorLink):
             dag_id=ti_key.dag_id,
             run_id=ti_key.run_id,
             task_id=ti_key.task_id,
-            map_index=-1 if ti_key.map_index is None else ti_key.map_index,
+            map_index=comms.get_map_index(ti_key),
             iteration=comms.get_iteration(ti_key),
         )
 
@@ -61,9 +59,7 @@ def configured_base_url() -> str:
 
     :raises ValueError: If it is not set.
     """
-    from airflow.configuration import conf
-
-    url: str | None = conf.get("api", "base_url", fallback=None)
+    url = settings.read_airflow_option("api", "base_url")
     if not url:
         raise ValueError("Not able to retrieve base_url: pass one or set [api] base_url.")
     return url

@@ -237,7 +237,8 @@ class ExternalRuntimeOperator(ReschedulableOperator):
             )
         if message_type == "RescheduleTask":
             earliest_date = datetime.now(UTC) + get_resume_delay(rescheduled=True)
-            raise AirflowRescheduleException(max(_parse_datetime(body["reschedule_date"]), earliest_date))  # type: ignore[no-untyped-call]
+            requested_date = msgspec.convert(str(body["reschedule_date"]), datetime)
+            raise AirflowRescheduleException(max(requested_date, earliest_date))  # type: ignore[no-untyped-call]
         if message_type in ("DeferTask", "AwaitInputTask"):
             self._suspend(message_type, report, body, capture.bridge)
         if body.get("state") == "failed":
@@ -272,10 +273,6 @@ class ExternalRuntimeOperator(ReschedulableOperator):
 
         timeout: timedelta | None = report.timeout
         suspend_task(self, trigger=build_trigger, method_name=method, kwargs={}, timeout=timeout)
-
-
-def _parse_datetime(value: object) -> datetime:
-    return msgspec.convert(str(value), datetime)
 
 
 class _ResultCapture:

@@ -71,9 +71,7 @@ class _Item(BaseModel):
                 after=self.after,
                 refused=self.refused,
             )
-        options = self.choose or []
-        if isinstance(self.choose, str):
-            options = [self.choose]
+        options = [self.choose] if isinstance(self.choose, str) else self.choose or []
         return ScriptedAnswer(
             task=self.task,
             options=tuple(options),

@@ -212,10 +212,8 @@ def _run_dag(
     loaded_dag = dag_of(path, dag_id)
     reporter.findings = collect_findings(loaded_dag)
     if serve:
-        with serve_inprocess(folder, reporter.print_line) as url:
-            return run_scripted(
-                loaded_dag, conf, HttpResponder(script, reporter.print_line, url), RealClock()
-            )
+        with serve_inprocess(folder, reporter.print_line):
+            return run_scripted(loaded_dag, conf, HttpResponder(script, reporter.print_line), RealClock())
     responder_class = PromptingResponder if interactive else PrintingResponder
     responder = responder_class(script, reporter.print_line)
     run = run_scripted(loaded_dag, conf, responder, VirtualClock())

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -361,10 +361,11 @@ def run_scripted(
 
 
 class Responder:
-    """Answers pending requests from a script."""
+    """Answers pending requests from a script, and passes the text of each new one to *report*."""
 
-    def __init__(self, script: Script) -> None:
+    def __init__(self, script: Script, report: Callable[[str], None] | None = None) -> None:
         self.script = script
+        self.report = report or (lambda text: None)
         self.clock = VirtualClock()
         self.asked: list[AskedRequest] = []
         #: By attempt ID, the latest request and the values that identify it.
@@ -406,7 +407,7 @@ class Responder:
                 f"Set one, or answer with {request.example}.\n  {request}"
             )
         self.clock.move_to(task.deadline)
-        state = state_of(task)
+        state = RequestState.from_kwargs(task.next_kwargs)
         final_deadline = state.deadline if state else None
         if answer is not None and (
             final_deadline is None or task.deadline >= final_deadline or self.script.has_more(request)
@@ -416,7 +417,7 @@ class Responder:
 
     def request(self, one: dagtest.WaitingTask) -> AskedRequest:
         """Return a task's current request, and record it if it is new."""
-        state = state_of(one)
+        state = RequestState.from_kwargs(one.next_kwargs)
         digest = state.digest if state else None
         fingerprint = (one.row["created_at"], one.try_number, digest, str(one.next_kwargs))
         rounds = 0
@@ -425,27 +426,15 @@ class Responder:
             if previous_fingerprint == fingerprint:
                 return previous_request
             rounds = previous_request.round + 1
-        request = asked_request(one, state, rounds)
+        # Another provider's operator stores no state.
+        request = (
+            _build_request_from_state(one, state, rounds) if state else _build_request_from_row(one, rounds)
+        )
         self._latest_requests[one.ti_id] = (fingerprint, request)
         self._opened_at.setdefault(one.ti_id, self.clock.now())
         self.asked.append(request)
-        self.on_request(request)
+        self.report(str(request))
         return request
-
-    def on_request(self, request: AskedRequest) -> None:
-        """Handle a new request. Subclasses override this to print it."""
-
-
-def state_of(one: dagtest.WaitingTask) -> RequestState | None:
-    """Return the stored request state, or ``None`` for another provider's operator."""
-    return RequestState.from_kwargs(one.next_kwargs)
-
-
-def asked_request(one: dagtest.WaitingTask, state: RequestState | None, rounds: int) -> AskedRequest:
-    """Build a request from Handoff's state or, if there is none, from Airflow's row."""
-    if state is None:
-        return _build_request_from_row(one, rounds)
-    return _build_request_from_state(one, state, rounds)
 
 
 def _build_request_from_state(task: dagtest.WaitingTask, state: RequestState, rounds: int) -> AskedRequest:
@@ -550,7 +539,7 @@ def response_of(
         user = Respondent.from_value(answer.by or next(iter(request.assigned_users), DEFAULT_USER))
     defaults = {name: spec["default"] for name, spec in request.form.items() if "default" in spec}
     values = {**defaults, **_convert_form_values(answer)}
-    state = state_of(one)
+    state = RequestState.from_kwargs(one.next_kwargs)
     if state is not None:
         try:
             values = uploads.upload_paths(one.ti_id, state, values)

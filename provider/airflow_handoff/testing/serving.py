@@ -18,7 +18,6 @@ import yaml
 from airflow_handoff._airflow import dagtest, inprocess
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.testing.human import Responder
-from airflow_handoff.testing.script import AskedRequest, Script
 
 #: Seconds between polls for an answer.
 POLL_SECONDS = 0.5
@@ -32,8 +31,8 @@ class ServerStartError(HandoffError):
 
 
 @contextlib.contextmanager
-def serve_inprocess(folder: Path, report: Callable[[str], None]) -> Iterator[str]:
-    """Run an API server on the temporary database, and yield its URL.
+def serve_inprocess(folder: Path, report: Callable[[str], None]) -> Iterator[None]:
+    """Run an API server on the temporary database, and report its URL.
 
     :raises ServerStartError: If it does not start in time.
     """
@@ -47,7 +46,7 @@ def serve_inprocess(folder: Path, report: Callable[[str], None]) -> Iterator[str
         profiles.write_text(yaml.safe_dump({"default": {"url": url, "token": _fetch_token(url)}}))
         report(f"Waiting for answers at {url}/required_actions")
         report(f"To use the CLI: export HANDOFF_PROFILES={shlex.quote(str(profiles))}; handoff pending")
-        yield url
+        yield
     finally:
         process.terminate()
         try:
@@ -82,15 +81,6 @@ def _fetch_token(url: str) -> str:
 
 class HttpResponder(Responder):
     """Waits for answers from the API server."""
-
-    def __init__(self, script: Script, report: Callable[[str], None], url: str) -> None:
-        super().__init__(script)
-        self.report = report
-        self.address = url
-
-    def on_request(self, request: AskedRequest) -> None:
-        """Print the request."""
-        self.report(str(request))
 
     def decide(
         self, waiting: list[dagtest.WaitingTask]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import Any
 
 import click
@@ -10,19 +9,11 @@ import click
 from airflow_handoff._airflow import dagtest
 from airflow_handoff.hitl.fields import command_line
 from airflow_handoff.testing.human import Responder, response_of
-from airflow_handoff.testing.script import AskedRequest, Script, ScriptedAnswer, UnansweredRequest
+from airflow_handoff.testing.script import AskedRequest, ScriptedAnswer, UnansweredRequest
 
 
 class PrintingResponder(Responder):
-    """Prints each request and its answer."""
-
-    def __init__(self, script: Script, report: Callable[[str], None]) -> None:
-        super().__init__(script)
-        self.report = report
-
-    def on_request(self, request: AskedRequest) -> None:
-        """Print the request."""
-        self.report(str(request))
+    """Also prints each answer."""
 
     def decide(
         self, waiting: list[dagtest.WaitingTask]

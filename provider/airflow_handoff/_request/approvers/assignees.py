@@ -151,15 +151,11 @@ def build_placeholder_user(kind: str, name: str) -> Respondent:
     return Respondent.from_value(f"{kind}:{name}")
 
 
-def validate_assignees(value: object) -> tuple[Respondent, ...]:
+def validate_assignees(value: object) -> None:
     """Validate assignees at parse time, without looking up roles."""
-    users = []
     for assignee in parse_references(value):
-        if isinstance(assignee, Respondent):
-            users.append(assignee)
-        else:
-            users.append(build_placeholder_user(assignee.kind, assignee.name))
-    return tuple(users)
+        if not isinstance(assignee, Respondent):
+            build_placeholder_user(assignee.kind, assignee.name)
 
 
 class RoleNotResolved(InvalidQuestion):

@@ -231,11 +231,6 @@ def skip_before_failing(task: BaseOperator, context: Context, routing: Routing) 
         comms.skip_task_instances(signal.tasks)
 
 
-def select_direct_downstream(task: BaseOperator, names: Collection[str]) -> list[Operator]:
-    """Return the direct downstream tasks listed in *names*."""
-    return [target for target in list_skippable_tasks(task, all_levels=False) if target.task_id in names]
-
-
 def list_other_branches(task: BaseOperator, chosen: Sequence[str]) -> list[Operator]:
     """Return the direct downstream tasks that are alternatives to the chosen ones."""
     followed = set(chosen)

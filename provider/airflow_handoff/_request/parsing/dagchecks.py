@@ -45,15 +45,11 @@ def runs_beside(task: Operator, request: Operator) -> bool:
 
 
 def _find_keys(task: Operator, reader: Operator) -> set[str]:
-    return {key for source, key in _list_xcom_inputs(reader) if source.task_id == task.task_id}
-
-
-def _list_xcom_inputs(task: Operator) -> list[tuple[Operator, str]]:
-    if isinstance(task, MappedOperator):
-        values = [task.partial_kwargs, *list_expand_inputs(task)]
+    if isinstance(reader, MappedOperator):
+        values = [reader.partial_kwargs, *list_expand_inputs(reader)]
     else:
-        values = [getattr(task, name, None) for name in task.template_fields]
-    return list(XComArg.iter_xcom_references(values))
+        values = [getattr(reader, name, None) for name in reader.template_fields]
+    return {key for source, key in XComArg.iter_xcom_references(values) if source.task_id == task.task_id}
 
 
 def resolve_branch_targets(task: Operator, names: Iterable[str]) -> dict[str, list[str]]:

@@ -17,14 +17,13 @@ from pydantic import BaseModel
 
 from airflow_handoff._results import hints, keys
 from airflow_handoff._results.forms import modelform
+from airflow_handoff._results.values import ASTERISKS
 from airflow_handoff.compat import secrets
 from airflow_handoff.compat.params import has_default
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.digest import hash_value
 from airflow_handoff.hitl.masking import mask_passwords
 
-#: What Pydantic writes instead of a secret.
-_ASTERISKS = "**********"
 #: Before 0.13, this stood for a secret of an instance that would otherwise pass for that of the default.
 _OTHER_ASTERISKS = "***********"
 _KEEP_HINT = "Leave empty to keep the current value."
@@ -136,7 +135,7 @@ def restore_default_secrets(model_class: type[BaseModel], values: Mapping[str, A
     for key, default in _find_defaults_with_secrets(model_class).items():
         if key in restored:
             with contextlib.suppress(ValueError):  # The asterisks of a changed list item stay.
-                restored[key] = restore_secrets(default, restored[key], unchanged=(_ASTERISKS,))
+                restored[key] = restore_secrets(default, restored[key], unchanged=(ASTERISKS,))
     return restored
 
 
@@ -157,7 +156,7 @@ def _looks_like(value: Any, default: Any) -> bool:
     return value in (shown, keys.rename_to_input_keys(type(default), shown))
 
 
-def restore_secrets(initial: Any, entered: Any, unchanged: Collection[Any] = (None, "", _ASTERISKS)) -> Any:
+def restore_secrets(initial: Any, entered: Any, unchanged: Collection[Any] = (None, "", ASTERISKS)) -> Any:
     """Return form values with the secrets of *initial* that the user has not replaced.
 
     :param unchanged: The entries that keep a secret.
@@ -184,7 +183,7 @@ def _restore_items(initial: list[Any], entered: list[Any], unchanged: Collection
     for number, item in enumerate(entered, start=1):
         if shown.count(item) == 1:
             items.append(restore_secrets(initial[shown.index(item)], item, unchanged))
-        elif json.dumps(_ASTERISKS) in json.dumps(item):
+        elif json.dumps(ASTERISKS) in json.dumps(item):
             raise ValueError(f"enter the secret of item {number} again, because its list has changed.")
         else:
             items.append(item)
@@ -197,7 +196,7 @@ def check_secrets_are_entered(value: Any, path: tuple[str | int, ...] = ()) -> N
     :raises ValueError: If a secret still has them.
     """
     if _is_secret(value):
-        masks = (_ASTERISKS, _OTHER_ASTERISKS)
+        masks = (ASTERISKS, _OTHER_ASTERISKS)
         if value.get_secret_value() in (*masks, *map(str.encode, masks)):
             field = ".".join(map(str, path))
             raise ValueError(f"field {field!r}: enter the secret, because the form has only asterisks.")

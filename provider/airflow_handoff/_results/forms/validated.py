@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import functools
 import json
 import math
 import re
@@ -13,15 +12,12 @@ from datetime import datetime, time, timedelta
 from decimal import Decimal
 from typing import Any, NamedTuple
 
-from pydantic import TypeAdapter
-
+from airflow_handoff._results.values import ASTERISKS, build_adapter
 from airflow_handoff._utils.text import shorten_text
 from airflow_handoff.hitl.fields.base import Path
 
 #: The old value of something that a user has added, or of which every part counts.
 NOTHING: Any = object()
-#: What Pydantic writes instead of a secret.
-_SECRET = "**********"  # noqa: S105
 #: The first letters of the Unicode categories of punctuation, spaces and control characters.
 _IGNORED_CATEGORIES = "PZC"
 #: This punctuation belongs to a number.
@@ -54,7 +50,7 @@ def find_change(old: Any, entered: Any, validated: Any, path: Path = ()) -> Chan
 
     Parts that equal *old* do not count, because a validator may calculate them from the corrected ones.
     """
-    if entered in (old, validated) or validated == _SECRET:
+    if entered in (old, validated) or validated == ASTERISKS:
         return None
     if isinstance(entered, dict) and isinstance(validated, dict):
         old_entries = old if isinstance(old, dict) else {}
@@ -108,20 +104,15 @@ def _is_same_number(entered: object, validated: object) -> bool:
 
 
 def _is_same_time(entered: object, validated: object) -> bool:
-    first, second = (_build_adapter(datetime | time).validate_python(value) for value in (entered, validated))
+    first, second = (build_adapter(datetime | time).validate_python(value) for value in (entered, validated))
     if first.tzinfo is None or second.tzinfo is None:  # A validator may say which time zone is meant.
         return bool(first.replace(tzinfo=None) == second.replace(tzinfo=None))
     return bool(first == second)
 
 
 def _is_same_duration(entered: object, validated: object) -> bool:
-    first, second = map(_build_adapter(timedelta).validate_python, (entered, validated))
+    first, second = map(build_adapter(timedelta).validate_python, (entered, validated))
     return bool(first == second)
-
-
-@functools.cache
-def _build_adapter(annotation: Any) -> TypeAdapter[Any]:
-    return TypeAdapter(annotation)
 
 
 def _strip_notation(value: object) -> str:

@@ -88,9 +88,9 @@ class Reviser:
 
         drafts = RoundDrafts(session, state.round + 1)
         has_run_before = state.try_number > 1 or bool(session.past_events)
-        if has_run_before:
-            restored = self._restore_matching_draft(drafts, key, show_draft, state)
-            if restored is not None:
+        for draft in drafts.read_drafts() if has_run_before else ():
+            # The latest usable draft that answers the same request for changes is shown again.
+            if draft.key == key and (restored := self._restore_draft(drafts, draft, show_draft, state)):
                 return restored
         revision = self._call_revise(state, verdict.vote.comment, review)
         next_round = self._start_round(state, verdict, revision)
@@ -154,22 +154,6 @@ class Reviser:
                 "Reviewers do not see %s, because the attachments of a Question replace those of its task.",
                 ", ".join(map(repr, lost_names)),
             )
-
-    def _restore_matching_draft(
-        self,
-        drafts: RoundDrafts,
-        key: str,
-        show_draft: Callable[[Draft], RequestState],
-        rejected: RequestState,
-    ) -> RequestState | None:
-        """Return the request with the latest usable draft that answers the same request for changes."""
-        for draft in drafts.read_drafts():
-            if draft.key != key:
-                continue
-            restored = self._restore_draft(drafts, draft, show_draft, rejected)
-            if restored is not None:
-                return restored
-        return None
 
     def _restore_draft(
         self,
@@ -304,16 +288,16 @@ class ResultReviser(Reviser):
 
     def _apply_valid_edits(self, state: RequestState, edits: dict[str, Any]) -> tuple[Any, dict[str, Any]]:
         with contextlib.suppress(ValueError):  # Edits may be valid only together.
-            return self._held_result.compute_result(state, edits), edits
+            return self._held_result.compute_release(state, edits).result, edits
         valid_edits: dict[str, Any] = {}
         for name, value in edits.items():
             try:
-                self._held_result.compute_result(state, {**valid_edits, name: value})
+                self._held_result.compute_release(state, {**valid_edits, name: value})
             except ValueError:
                 self._session.log.warning("revise does not get the edit of %r, because it is invalid.", name)
             else:
                 valid_edits[name] = value
-        return self._held_result.compute_result(state, valid_edits), valid_edits
+        return self._held_result.compute_release(state, valid_edits).result, valid_edits
 
     def _record_round(self, state: RequestState, edits: Fields) -> None:
         self._held_result.record_round(state, edits)

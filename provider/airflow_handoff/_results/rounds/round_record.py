@@ -6,8 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from airflow_handoff._results import display
-from airflow_handoff._results.pending import Release
+from airflow_handoff._results.pending import Release, serialize_fields
 
 #: The ``before`` and ``after`` of each changed field or cell, by name.
 Diff = dict[str, dict[str, Any]]
@@ -42,7 +41,7 @@ class RoundRecord:
             for key, row in release.rows.items()
             if key in self.rows or key in row_diffs
         }
-        values = _get_field_values(release)
+        values = serialize_fields(release.result, release.table.table if release.table else None)
         field_diff = {
             name: change for name, change in release.diff.items() if change not in row_diffs.values()
         }
@@ -58,14 +57,6 @@ class RoundRecord:
             f"{table_field}.{key}" if key in self.fields else key: diff for key, diff in self.rows.items()
         }
         return {**self.fields, **rows}
-
-
-def _get_field_values(release: Release) -> Mapping[str, Any]:
-    table_field = release.table.table.field if release.table else None
-    if release.table is not None and table_field is None:
-        return {}
-    values = display.to_jsonable_without(release.result, table_field)
-    return values if isinstance(values, dict) else {display.VALUE_FIELD: values}
 
 
 def _chain_diffs(earlier: Diff, later: Diff, values: Mapping[str, Any]) -> Diff:

@@ -32,6 +32,8 @@ class Formats:
 
 
 CANONICAL = Formats(is_stored=True)
+#: A recipient's locale is unknown, so values follow the language of the message.
+MESSAGE_FORMATS = Formats("en")
 
 
 class InvalidInput(ValueError):

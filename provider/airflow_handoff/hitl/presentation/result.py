@@ -9,7 +9,7 @@ from typing import Any
 
 from airflow_handoff.compat.masking import MASK
 from airflow_handoff.hitl import PATCH_FIELDS
-from airflow_handoff.hitl.fields import Formats, rendering, resolve_schema_type
+from airflow_handoff.hitl.fields import MESSAGE_FORMATS, Formats, rendering, resolve_schema_type
 from airflow_handoff.hitl.fields.numbers import format_count, format_row_count
 from airflow_handoff.hitl.fields.rendering import Layout
 from airflow_handoff.hitl.files import File
@@ -23,7 +23,6 @@ from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
 
 #: For readers whose locale is unknown.
 ENGLISH = Formats("en", is_stored=True)
-_MESSAGE_FORMATS = Formats("en")
 TOO_LARGE_NOTICE = (
     f"**The result is not shown, because it has more than {MAX_CHARS:,} characters.** Review it in the "
     "task's XCom `handoff_result` before you approve."
@@ -261,7 +260,7 @@ def render_message_body(state: RequestState) -> str:
     result_text = ""
     if state.result is not None and not is_hidden_from_messages(state):
         form_keys = list_keys_shown_as_form_values(state)
-        result_text = _render_with_comparison(state.result, _MESSAGE_FORMATS, form_keys)
+        result_text = _render_with_comparison(state.result, MESSAGE_FORMATS, form_keys)
     return _join_paragraphs(get_description(state), result_text, render_table_and_files(state))
 
 
@@ -271,9 +270,9 @@ def render_shared_body(state: RequestState) -> str:
     if result is None or is_hidden_from_messages(state):
         return render_message_body(state)
     if not result.is_correctable:
-        result_text = _render_with_comparison(result, _MESSAGE_FORMATS)
+        result_text = _render_with_comparison(result, MESSAGE_FORMATS)
     else:
-        result_text = "" if result.markdown else render_result(result, _MESSAGE_FORMATS, result.edited)
+        result_text = "" if result.markdown else render_result(result, MESSAGE_FORMATS, result.edited)
     table = result.table
     if table and table.editable:
         table = table.model_copy(update={"changes": (), "change_count": 0})
