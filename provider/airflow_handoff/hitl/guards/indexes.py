@@ -95,6 +95,7 @@ class TaskMapping:
         return bool(self.groups) and self.groups == other.groups
 
 
+@dataclass(frozen=True, eq=False)
 class IndexMatcher:
     """Relates the tasks downstream of a mapped deciding task to it.
 
@@ -103,18 +104,10 @@ class IndexMatcher:
     :param withholds: Whether it has no return value for a rejected item.
     """
 
-    def __init__(
-        self,
-        decider: TaskMapping,
-        downstream: Collection[str],
-        get_mapping: Callable[[str], TaskMapping],
-        *,
-        withholds: bool,
-    ) -> None:
-        self.decider = decider
-        self.downstream = downstream
-        self.get_mapping = get_mapping
-        self.withholds = withholds
+    decider: TaskMapping
+    downstream: Collection[str]
+    get_mapping: Callable[[str], TaskMapping]
+    withholds: bool
 
     def match_items(self) -> ItemMatches:
         """Describe the mapped downstream tasks outside the deciding task's group."""
