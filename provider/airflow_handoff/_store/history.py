@@ -123,14 +123,6 @@ def read_dag_ids() -> set[str]:
     return {dag_id for (dag_id,) in rows} | audit_log.read_audited_dags(EVENTS)
 
 
-def read_dags_with_events(events: Sequence[str], filters: RequestFilters) -> set[str]:
-    """Return the Dags that have entries of *events* for the tasks and in the period of *filters*."""
-    query = select(Log.dag_id).where(
-        Log.event.in_(events), Log.dag_id.is_not(None), *_match_tasks_and_period(filters)
-    )
-    return {dag_id for (dag_id,) in fetch_rows(query.distinct())}
-
-
 def count_unrecorded_answers(filters: RequestFilters) -> dict[tuple[str, str], int]:
     """Count the calls of Airflow's answer endpoint that Handoff has not seen, by Dag and task.
 
@@ -148,7 +140,8 @@ def count_unrecorded_answers(filters: RequestFilters) -> dict[tuple[str, str], i
     is_served = Log.extra.startswith('{"version": ') | Log.extra.startswith('{"ti_id": ')
     query = select(Log.dag_id, Log.task_id, func.count()).where(
         Log.event == Event.AIRFLOW_ANSWER,
-        *_match_tasks_and_period(filters),
+        *filters.build_conditions(Log),
+        *match_time_range(Log.dttm, filters.since, filters.until),
         ~is_served,
         ~is_forwarded.exists(),
     )
@@ -156,10 +149,6 @@ def count_unrecorded_answers(filters: RequestFilters) -> dict[tuple[str, str], i
         (dag_id, task_id): count
         for dag_id, task_id, count in fetch_rows(query.group_by(Log.dag_id, Log.task_id))
     }
-
-
-def _match_tasks_and_period(filters: RequestFilters) -> list[Any]:
-    return [*filters.build_conditions(Log), *match_time_range(Log.dttm, filters.since, filters.until)]
 
 
 def has_entries_without_dag() -> bool:

@@ -115,6 +115,5 @@ def _query_history() -> None:
 
 def _query_audit_log() -> None:
     filters = _build_filters()
-    history.read_dags_with_events(history.EVENTS, filters)
     history.count_unrecorded_answers(filters)
     audit_log.read_matching_entries(*history.build_entry_conditions(filters))
