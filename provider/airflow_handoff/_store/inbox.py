@@ -9,7 +9,7 @@ import functools
 import re
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from airflow.models.dag import DagModel
@@ -55,6 +55,7 @@ from airflow_handoff._store.sql import (
     select_json_as_text,
     sort_query,
 )
+from airflow_handoff._utils.timestamps import assume_utc
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 if TYPE_CHECKING:
@@ -294,9 +295,7 @@ def count_pending_by_dag() -> dict[str, tuple[int, datetime]]:
     query = query.where(TI.state.in_(ACTIVE_STATES), is_waiting, HITLDetail.responded_at.is_(None))
     rows = fetch_rows(query.group_by(TI.dag_id))
     # SQLite's min() drops the time zone.
-    return {
-        dag_id: (count, asked_at.replace(tzinfo=asked_at.tzinfo or UTC)) for dag_id, count, asked_at in rows
-    }
+    return {dag_id: (count, assume_utc(asked_at)) for dag_id, count, asked_at in rows}
 
 
 def read_undelivered_requests(limit: int) -> list[RequestRecord]:

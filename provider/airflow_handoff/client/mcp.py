@@ -14,7 +14,8 @@ from typing import Any
 import click
 
 from airflow_handoff import __version__
-from airflow_handoff.client import calls, times
+from airflow_handoff._utils.timestamps import parse_timestamp
+from airflow_handoff.client import calls
 from airflow_handoff.client.cli import add_server_options, create_client, dump_request
 from airflow_handoff.client.client import HandoffClient
 from airflow_handoff.client.errors import ClientError, InvalidUse, RequestNotFound
@@ -129,8 +130,7 @@ def _paginate_locally(
 ) -> tuple[list[Request], str | None]:
     """Load the whole list, because the plugin is missing or too old to return it in order."""
     requests = {
-        f"{times.parse_timestamp(request.asked_at)} {request.ref}": request
-        for request in client.pending(**scope)
+        f"{parse_timestamp(request.asked_at)} {request.ref}": request for request in client.pending(**scope)
     }
     if mine and any(request.mine is None for request in requests.values()):
         raise InvalidUse("The mine filter requires Handoff on the API server.")

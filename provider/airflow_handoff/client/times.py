@@ -6,9 +6,9 @@ import re
 from datetime import UTC, datetime
 
 import click
-import msgspec
 
 from airflow_handoff._utils.text import format_time_distance
+from airflow_handoff._utils.timestamps import assume_utc, parse_timestamp
 
 _NUMBER = re.compile(r"[-+]?[\d.]+")
 #: As Unix time, a number such as 20270115 would silently stand for a day in 1970.
@@ -57,7 +57,7 @@ class RangeBound(Timestamp):
         if _UNIX_TIME.fullmatch(text):
             return _parse_datetime(text)
         timestamp = self._parse_iso(text)
-        candidates = {timestamp.astimezone(UTC), _default_to_utc(timestamp).astimezone(UTC)}
+        candidates = {timestamp.astimezone(UTC), assume_utc(timestamp).astimezone(UTC)}
         widest = max(candidates) if self.end_of_day else min(candidates)
         if len(candidates) > 1:
             click.echo(
@@ -72,23 +72,6 @@ def _parse_datetime(text: str) -> datetime:
     from pydantic import TypeAdapter  # It would slow down the commands that take no time.
 
     return TypeAdapter(datetime).validate_python(text)
-
-
-def parse_timestamp(text: str | None) -> datetime | None:
-    """Parse an RFC 3339 timestamp, or return ``None`` if it is invalid."""
-    if not text:
-        return None
-    try:
-        timestamp = msgspec.convert(text, datetime)
-    except msgspec.ValidationError:
-        return None
-    return _default_to_utc(timestamp)
-
-
-def _default_to_utc(timestamp: datetime) -> datetime:
-    if timestamp.tzinfo is None:
-        return timestamp.replace(tzinfo=UTC)
-    return timestamp
 
 
 def format_relative_time(text: str | None) -> str:

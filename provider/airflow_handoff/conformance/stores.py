@@ -5,11 +5,12 @@ from __future__ import annotations
 import copy
 import re
 from collections.abc import Callable, Mapping
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Any
 
 import msgspec
 
+from airflow_handoff._utils.timestamps import assume_utc
 from airflow_handoff.conformance.case import Holdings
 from airflow_handoff.conformance.timestamps import FIXED_TIMESTAMP, get_event_time
 from airflow_handoff.wire.states import build_error_body
@@ -271,8 +272,7 @@ def _build_xcom_key(body: Mapping[str, Any]) -> tuple[str, int, str]:
 
 
 def _parse_timestamp(value: object) -> datetime:
-    timestamp = msgspec.convert(value, datetime, strict=False)
-    return timestamp.replace(tzinfo=timestamp.tzinfo or UTC)
+    return assume_utc(msgspec.convert(value, datetime, strict=False))
 
 
 def _build_not_found_error(error: str, **detail: Any) -> Body:

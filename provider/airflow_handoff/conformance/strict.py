@@ -7,11 +7,12 @@ If Airflow 3.3 and 3.4 differ, the stricter behavior applies.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from typing import Any
 
 import msgspec
 
+from airflow_handoff._utils.timestamps import parse_timestamp
 from airflow_handoff.wire.lines import Line
 from airflow_handoff.wire.logs import LevelName, LogRecord
 from airflow_handoff.wire.messages import InvalidMessage, parse_request
@@ -75,13 +76,10 @@ def parse_log_line(line: Line) -> LogRecord:
 def _parse_timestamp(value: object) -> datetime | None:
     if not value:
         return None
-    try:
-        timestamp = msgspec.convert(value, datetime)
-    except msgspec.ValidationError:
+    timestamp = parse_timestamp(value)
+    if timestamp is None:
         reason = f"`timestamp` must be a string such as 2026-11-30T10:00:00Z, got {value!r}"
-        raise DroppedLine(reason, fatal=True) from None
-    if timestamp.tzinfo is None:
-        return timestamp.replace(tzinfo=UTC)
+        raise DroppedLine(reason, fatal=True)
     return timestamp
 
 

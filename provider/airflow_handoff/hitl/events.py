@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Any
 
 import msgspec
 
+from airflow_handoff._utils.timestamps import assume_utc
 from airflow_handoff.hitl.question import SEEN_KEY, Answer, Respondent
 from airflow_handoff.hitl.state import NOTIFY_KEY, REFRESH_ASSIGNEES_KEY, WITHDRAWN_ERROR_TYPE, RequestState
 
@@ -104,9 +105,7 @@ def extract_answer(event: Mapping[str, Any]) -> Answer:
     fields = json.loads(params) if isinstance(params, str) else params
     # Convert via a string, because Airflow 3.1 passes a datetime subclass that would be stored as such.
     text = str(event.get("responded_at") or "")
-    responded_at = msgspec.convert(text, datetime) if text else None
-    if responded_at is not None and responded_at.tzinfo is None:
-        responded_at = responded_at.replace(tzinfo=UTC)
+    responded_at = assume_utc(msgspec.convert(text, datetime)) if text else None
     return Answer(
         chosen_options=tuple(event.get("chosen_options") or ()),
         # The marker is still present if the answer went to an API server without Handoff's middleware.

@@ -8,11 +8,12 @@ and long lines are truncated with a marker that gives the number of missing byte
 from __future__ import annotations
 
 import re
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Any, Literal
 
 import msgspec
 
+from airflow_handoff._utils.timestamps import parse_timestamp
 from airflow_handoff.wire.limits import DEFAULT_MAX_LINE
 from airflow_handoff.wire.lines import Line, LineDecoder
 
@@ -109,7 +110,7 @@ def parse_line(line: Line) -> LogRecord:
         level = _resolve_unknown_level(raw_level, fields)
     timestamp = None
     if raw_timestamp is not None:
-        timestamp = _parse_timestamp(raw_timestamp)
+        timestamp = parse_timestamp(raw_timestamp)
         if timestamp is None:
             _preserve_as_field(fields, "timestamp", raw_timestamp)
     if logger is not None and type(logger) is not str:
@@ -151,18 +152,6 @@ def _to_text(value: object) -> str:
     if value is None:
         return ""
     return _encode_json(value).decode()
-
-
-def _parse_timestamp(value: object) -> datetime | None:
-    if type(value) is not str:
-        return None
-    try:
-        timestamp = msgspec.convert(value, datetime)
-    except msgspec.ValidationError:
-        return None
-    if timestamp.tzinfo is None:
-        return timestamp.replace(tzinfo=UTC)
-    return timestamp
 
 
 class LogDecoder:

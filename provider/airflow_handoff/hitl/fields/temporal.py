@@ -5,11 +5,12 @@ from __future__ import annotations
 import functools
 import re
 from collections.abc import Iterator
-from datetime import UTC, date, datetime, time, timedelta
+from datetime import date, datetime, time, timedelta
 from typing import Any
 
 from pydantic_core import SchemaValidator, to_jsonable_python
 
+from airflow_handoff._utils.timestamps import assume_utc
 from airflow_handoff.hitl.fields.base import FieldType, Formats, InvalidInput, Path
 
 #: A keyword in the schema of a date-time. If it is true, values must have a UTC offset. If it is false, they
@@ -198,10 +199,7 @@ class DateTime(FieldType):
         return f"{format_day(local.date(), formats)}, {local.time()} {local:%Z}".strip()
 
     def _load(self, value: Any) -> datetime:
-        timestamp: datetime = _parse_iso("datetime", value)
-        if timestamp.tzinfo is None:
-            return timestamp.replace(tzinfo=UTC)
-        return timestamp
+        return assume_utc(_parse_iso("datetime", value))
 
     def _format_for_input(self, value: Any, formats: Formats) -> str:
         timestamp = _parse_iso("datetime", value)

@@ -11,6 +11,7 @@ from typing import Any
 
 from pydantic import TypeAdapter
 
+from airflow_handoff._utils.timestamps import assume_utc
 from airflow_handoff.hitl.fields.base import to_text
 from airflow_handoff.hitl.fields.numbers import to_decimal
 from airflow_handoff.hitl.presentation.text import build_natural_sort_key
@@ -67,8 +68,7 @@ def build_sort_key(value: object) -> tuple[Any, ...]:
 
 
 def _measure_instant(text: str) -> timedelta:
-    instant = _DATETIME.validate_python(text)
-    return instant.replace(tzinfo=instant.tzinfo or UTC) - _EPOCH
+    return assume_utc(_DATETIME.validate_python(text)) - _EPOCH
 
 
 def _measure_time_of_day(text: str) -> timedelta:

@@ -18,6 +18,7 @@ from airflow_handoff._store.audit_log import AnyLogEntry, D, LogEntry
 from airflow_handoff._store.inbox import RequestFilters
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff._utils.text import abbreviate_names
+from airflow_handoff._utils.timestamps import assume_utc
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Audit, AuditEntry, StoredEntries, StoredEntry
@@ -301,10 +302,8 @@ def summarize_names(names: Iterable[str], noun: str) -> str:
 def _convert_to_utc(timestamp: datetime | None, name: str) -> datetime | None:
     if timestamp is None:
         return None
-    if timestamp.tzinfo is None:
-        timestamp = timestamp.replace(tzinfo=UTC)
     try:
-        timestamp = timestamp.astimezone(UTC)
+        timestamp = assume_utc(timestamp).astimezone(UTC)
     except OverflowError:
         raise ApiError(400, f"{name} is out of range.") from None
     return max(timestamp, _EPOCH)

@@ -19,6 +19,7 @@ from airflow_handoff._schema import entries
 from airflow_handoff._store import answers, audit_log, variables
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff._utils.text import format_count_with_noun
+from airflow_handoff._utils.timestamps import assume_utc
 from airflow_handoff.hitl import delegation
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates, map_voters_to_delegators
 from airflow_handoff.hitl.delegation import DelegationGrant
@@ -124,8 +125,8 @@ def create_delegation(
 
 def _resolve_period(start: datetime | None, until: datetime, now: datetime) -> tuple[datetime, datetime]:
     """Return the start and the end of a new delegation, which cannot start in the past."""
-    until = _assume_utc(until)
-    start = max(_assume_utc(start or now), now)
+    until = assume_utc(until)
+    start = max(assume_utc(start or now), now)
     if until <= start:
         expected = "in the future" if start == now else "after start"
         raise ApiError(400, f"until must be {expected}, got {until.isoformat()}.")
@@ -151,10 +152,6 @@ def _replaces_grant(new: DelegationGrant, old: DelegationGrant, now: datetime) -
     """Return whether two delegations are between the same users and overlap."""
     has_same_users = (old.delegator, old.receiver) == (new.delegator, new.receiver)
     return has_same_users and old.until > (new.start or now) and (old.start or now) < new.until
-
-
-def _assume_utc(timestamp: datetime) -> datetime:
-    return timestamp.replace(tzinfo=timestamp.tzinfo or UTC)
 
 
 def _notify_delegate(new_delegation: DelegationGrant, updated_records: Sequence[RequestRecord]) -> None:
