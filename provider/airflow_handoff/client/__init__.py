@@ -7,9 +7,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from airflow_handoff.client.errors import RunInterrupted
+
 if TYPE_CHECKING:
     from airflow_handoff.client.client import AsyncHandoffClient, HandoffClient
-    from airflow_handoff.client.errors import RunInterrupted
 
 __all__ = ["AsyncHandoffClient", "HandoffClient", "RunInterrupted"]
 
@@ -20,8 +21,4 @@ def __getattr__(name: str) -> Any:
         from airflow_handoff.client import client
 
         return getattr(client, name)
-    if name == "RunInterrupted":
-        from airflow_handoff.client.errors import RunInterrupted
-
-        return RunInterrupted
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -7,6 +7,7 @@ connection error, or yields a :class:`Pause` and receives ``None``.
 from __future__ import annotations
 
 import contextlib
+import json
 import time
 from collections.abc import Callable, Generator, Mapping
 from dataclasses import dataclass, field, replace
@@ -330,10 +331,9 @@ def fetch_request(
     try:
         detail = yield from send_call(Call("GET", build_request_path(ref), params))
     except RequestNotFound as error:
-        if _is_not_asked(error):
+        # Airflow's endpoint identifies iterations only by region.
+        if _is_not_asked(error) or ref.iteration is not None:
             raise
-        if ref.iteration is not None:
-            raise  # Airflow's endpoint identifies iterations only by region.
         # Either the plugin or the request is missing. Airflow's endpoint distinguishes the two.
         path = ref.path
         if try_number is not None:
@@ -370,7 +370,7 @@ def download_file(ref: RequestRef, sha256: str) -> Operation[bytes]:
 
 def answer_request(
     ref: RequestRef,
-    options: list[str],
+    options: str | list[str],
     params_input: Mapping[str, Any] | None = None,
     comment: str | None = None,
     *,
@@ -403,7 +403,8 @@ def answer_request(
     headers = {}
     if request is not None and request.ti_id:
         headers[SEEN_HEADER] = f"{request.ti_id}:{request.digest or ''}"
-    payload = {"chosen_options": list(options), "params_input": form}
+    chosen_options = [options] if isinstance(options, str) else list(options)
+    payload = {"chosen_options": chosen_options, "params_input": form}
     call = Call("PATCH", ref.path, request.region if request else {}, json=payload, headers=headers)
     if request is not None and form and request.form and form.keys() != request.form.keys():
         return (yield from _send_partial_answer(call, request))
@@ -591,6 +592,50 @@ def _send_with_retries(
             yield Pause(error.retry_after, "The task is not ready, so the answer is not saved yet. Retrying.")
 
 
+def send_callback(
+    run_id: str,
+    callback_key: str,
+    *,
+    payload: Any = None,
+    status: str = "success",
+    message: str | None = None,
+    dag_id: str | None = None,
+    map_index: int | None = None,
+    iteration: int | None = None,
+    idempotency_key: str | None = None,
+    secret: str | None = None,
+) -> Operation[dict[str, Any]]:
+    """Send a callback to a waiting task and return the server's response.
+
+    :param payload: Any JSON value. On success, it becomes the task's return value.
+    :param status: ``success``, ``fatal`` or ``progress``.
+    :param dag_id: Required if several Dags have this run ID.
+    :param iteration: The loop iteration, which must match *secret*. Defaults to the latest.
+    :param idempotency_key: Repeating a key with the same body returns the original response.
+    :param secret: The task's signing secret. If omitted, the client's token is used.
+    """
+    body = {"status": status, "payload": payload}
+    if message:
+        body["message"] = message
+    encoded_body = json.dumps(body).encode()
+    headers = {"Content-Type": "application/json"}
+    if idempotency_key:
+        headers["Idempotency-Key"] = idempotency_key
+    if secret:
+        from airflow_handoff.hitl.delivery.callback import sign_body
+
+        headers["Handoff-Signature"] = sign_body(
+            secret, encoded_body, int(time.time()), idempotency_key or ""
+        )
+    params = {}
+    if map_index is not None and map_index >= 0:
+        params["map_index"] = map_index
+    if iteration is not None:
+        params["iteration"] = iteration
+    path = f"{build_run_path(run_id, dag_id or None)}/callbacks/{quote(callback_key, safe='')}"
+    return (yield from send_call(Call("POST", path, params=params, content=encoded_body, headers=headers)))
+
+
 def trigger_run(
     dag_id: str, conf: Mapping[str, Any] | None = None, run_id: str | None = None
 ) -> Operation[str]:
@@ -634,7 +679,8 @@ def wait_for_run(
             status = yield from fetch_run_status(run_id, dag_id)
         except (ServerUnreachable, NotSettled) as error:
             pause = max(every, error.retry_after or 0)
-            if not _is_transient_error(error, has_responded=has_responded):
+            lost_connection = has_responded and error.status is None
+            if not lost_connection and error.status not in (425, 429, 502, 503, 504):
                 raise
             if deadline is not None and clock() + pause > deadline:
                 raise
@@ -648,11 +694,6 @@ def wait_for_run(
         if deadline is not None and clock() + every > deadline:
             raise WaitTimedOut(f"Run {run_id} is still {state} after {timeout:g} seconds.", body=status)
         yield Pause(every)
-
-
-def _is_transient_error(error: ServerUnreachable | NotSettled, *, has_responded: bool) -> bool:
-    lost_connection = has_responded and error.status is None
-    return lost_connection or error.status in (425, 429, 502, 503, 504)
 
 
 def _raise_if_run_stopped(run_id: str, state: str, status: dict[str, Any]) -> None:

@@ -149,7 +149,7 @@ def pending(
     **filters: Any,
 ) -> None:
     """List pending requests, oldest first."""
-    filters = _normalize_filters(filters)
+    filters = {name: value for name, value in filters.items() if value not in (None, ())}
     answered = answered or any(name.startswith("responded_by") for name in filters)
     with create_client(connection) as client:
 
@@ -181,17 +181,6 @@ def pending(
             present.print_requests(fetch_requests(), empty_message)
         else:
             _print_pending(client, {**filters, "dag_id": dag_id, "run_id": run_id}, is_mine, fetch_requests)
-
-
-def _normalize_filters(options: Mapping[str, object]) -> dict[str, object]:
-    """Omit the options that are not set, and convert repeated options to lists."""
-    filters = {}
-    for name, value in options.items():
-        if isinstance(value, tuple):
-            value = list(value)
-        if value not in (None, []):
-            filters[name] = value
-    return filters
 
 
 def _print_pending(

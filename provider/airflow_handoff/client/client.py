@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 
 import httpx
 
-from airflow_handoff.client import calls, corrections, posting, uploads
+from airflow_handoff.client import calls, corrections, uploads
 from airflow_handoff.client.calls import Call, HttpResponse, Operation, Pause
 from airflow_handoff.client.errors import InvalidUse, ServerUnreachable
 from airflow_handoff.client.reference import RequestRef
@@ -162,7 +162,7 @@ class HandoffClient:
         """
         operation = calls.answer_request(
             _coerce_ref(ref),
-            _coerce_options(options),
+            options,
             params_input,
             comment,
             final=final,
@@ -210,7 +210,7 @@ class HandoffClient:
             ``idempotency_key``, and ``secret`` to sign the callback instead of using the token. Use
             ``dag_id``, ``map_index`` and ``iteration`` to select a task instance.
         """
-        return self.run(posting.send_callback(run_id, callback_key, **more))
+        return self.run(calls.send_callback(run_id, callback_key, **more))
 
 
 class AsyncHandoffClient:
@@ -301,7 +301,7 @@ class AsyncHandoffClient:
         """Answer a request; see :meth:`HandoffClient.answer`."""
         operation = calls.answer_request(
             _coerce_ref(ref),
-            _coerce_options(options),
+            options,
             params_input,
             comment,
             final=final,
@@ -328,15 +328,11 @@ class AsyncHandoffClient:
 
     async def call_back(self, run_id: str, callback_key: str, **more: Any) -> dict[str, Any]:
         """Send a callback; see :meth:`HandoffClient.call_back`."""
-        return await self.run(posting.send_callback(run_id, callback_key, **more))
+        return await self.run(calls.send_callback(run_id, callback_key, **more))
 
 
 def _coerce_ref(ref: RequestRef | str) -> RequestRef:
     return RequestRef.parse(ref) if isinstance(ref, str) else ref
-
-
-def _coerce_options(options: str | list[str]) -> list[str]:
-    return [options] if isinstance(options, str) else list(options)
 
 
 def _normalize_base_url(url: str) -> str:

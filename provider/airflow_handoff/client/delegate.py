@@ -124,13 +124,11 @@ def _format_period(delegation: Mapping[str, Any]) -> str:
 
 
 def _format_delegations(delegations: list[dict[str, Any]]) -> str:
-    if not delegations:
-        return "No active delegations."
     lines = []
     for delegation in delegations:
         parties = f"{delegation.get('to')} for {delegation.get('from')}"
         lines.append(f"{parties} {_format_period(delegation)}, created by {delegation.get('by')}")
-    return "\n".join(lines)
+    return "\n".join(lines) or "No active delegations."
 
 
 @click.command(

@@ -52,7 +52,7 @@ def login(
         raise InvalidUse("Use only one of a username and password, --token-stdin and --token-command.")
     url, name = profile.resolve_login_target(url, name)
     if token_stdin or token_command:
-        token = _read_token(token_command)
+        token = profile.run_token_command(token_command) if token_command else sys.stdin.readline().strip()
         if not token:
             raise InvalidUse("Standard input contains no token.")
         with HandoffClient(url, token) as client:  # Verify it before replacing a working token.
@@ -65,12 +65,6 @@ def login(
     greeting = f"Logged in as {username}" if username else "Logged in"
     message = f"{greeting}. Saved profile {name!r} in {path}."
     print_result({"profile": name, "file": str(path), "url": url}, as_json, message)
-
-
-def _read_token(token_command: str | None) -> str:
-    if token_command:
-        return profile.run_token_command(token_command)
-    return sys.stdin.readline().strip()
 
 
 def _fetch_token_with_password(url: str, username: str, from_stdin: bool) -> str:

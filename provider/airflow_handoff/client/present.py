@@ -373,13 +373,7 @@ def _format_audit_cells(entry: Mapping[str, Any], extra_columns: Sequence[str]) 
         " | ".join(entry.get("chosen_options") or ()),
         *(entry.get(name) for name in ("comment", "channel", "try_number", *extra_columns)),
     )
-    return [_format_cell(cell) for cell in cells]
-
-
-def _format_cell(value: object) -> str:
-    if value is None:
-        return ""
-    return _sanitize_line(str(value))
+    return ["" if cell is None else _sanitize_line(str(cell)) for cell in cells]
 
 
 def _print_table(headings: Sequence[str], rows: Iterable[Sequence[str]], header: bool = True) -> None:

@@ -5,7 +5,6 @@ The file contains tokens, so it must be readable only by its owner.
 
 from __future__ import annotations
 
-import binascii
 import json
 import os
 import shlex
@@ -97,15 +96,12 @@ def read_profiles(path: Path) -> dict[str, dict[str, str]]:
     :raises InvalidUse: If the file is malformed or other users can read it.
     """
     try:
-        mode = path.stat().st_mode
+        if stat.S_IMODE(path.stat().st_mode) & 0o077:
+            problem = f"{path} contains tokens but is accessible to other users."
+            raise InvalidUse(f"{problem} Run `chmod 600 {path}`.")
+        document = read_yaml(path) or {}
     except FileNotFoundError:
         return {}
-    except OSError as error:
-        raise InvalidUse(f"{path} cannot be read: {error.strerror}") from None
-    if stat.S_IMODE(mode) & 0o077:
-        raise InvalidUse(f"{path} contains tokens but is accessible to other users. Run `chmod 600 {path}`.")
-    try:
-        document = read_yaml(path) or {}
     except OSError as error:
         raise InvalidUse(f"{path} cannot be read: {error.strerror}") from None
     if not isinstance(document, dict) or not all(map(_is_valid_profile, document.values())):
@@ -210,5 +206,5 @@ def extract_user_id(token: str) -> str:
         if "sub" in claims:
             return str(claims["sub"])
         return str(claims["user_id"])
-    except (IndexError, KeyError, TypeError, ValueError, binascii.Error):
+    except (IndexError, KeyError, TypeError, ValueError):
         raise InvalidUse("The token contains no user ID. Specify your user with --user.") from None
