@@ -24,6 +24,7 @@ from airflow_handoff._schema import envelopes, keys
 from airflow_handoff._schema.keys import Event, decode_earliest_creation_time
 from airflow_handoff._store import audit_log, dags
 from airflow_handoff._store.records import (
+    INSTANCE_KEY_COLUMNS,
     RequestRecord,
     RequestRow,
     build_iteration_column,
@@ -126,11 +127,7 @@ def _read_retries(record: RequestRecord, attempt: Attempt) -> int:
 
 def _read_sorted_attempts(records: Sequence[RequestRecord]) -> dict[str, list[Attempt]]:
     """Return the attempts of each task instance that still exists, by the ID of its current one."""
-    key_names = ["dag_id", "run_id", "task_id"]
-    if HAS_REGIONS:
-        key_names += ["region_id", "region_index"]
-    else:
-        key_names.append("map_index")
+    key_names = ("dag_id", "run_id", *INSTANCE_KEY_COLUMNS)
     ti_columns = TI.__table__.c
     key_query = select(ti_columns.id, *(ti_columns[name] for name in key_names)).where(
         ti_columns.id.in_([to_id_column_type(TI.id, record.ti_id) for record in records])

@@ -15,6 +15,7 @@ from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from airflow.models.dagrun import DagRun
 from airflow.models.log import Log
 from airflow.models.taskinstance import TaskInstance as TI
 from sqlalchemy import and_, false, func, or_, select, true, tuple_
@@ -159,7 +160,16 @@ def has_entries_without_dag() -> bool:
 
 def read_oldest_entry_time() -> datetime | None:
     """Return how far the audit log reaches back."""
-    return fetch_scalar(select(Log.dttm).order_by(Log.dttm).limit(1))
+    return fetch_scalar(select(Log.dttm).where(Log.dttm.is_not(None)).order_by(Log.dttm).limit(1))
+
+
+def read_oldest_open_run() -> tuple[str, str, datetime] | None:
+    """Return the Dag ID, the run ID and the start of the oldest running Dag run that has a request."""
+    query = select_requests(RequestFilters(), DagRun.dag_id, DagRun.run_id, DagRun.start_date)
+    query = query.join(DagRun, (TI.dag_id == DagRun.dag_id) & (TI.run_id == DagRun.run_id))
+    query = query.where(DagRun.state == "running", DagRun.start_date.is_not(None))
+    rows = fetch_rows(query.order_by(DagRun.start_date).limit(1))
+    return rows[0] if rows else None
 
 
 def read_attempt_entries(

@@ -32,6 +32,8 @@ if TYPE_CHECKING:
 SUSPENDED_STATES = frozenset({"awaiting_input", "deferred"})
 #: The operator names of non-Python tasks.
 NON_PYTHON_OPERATORS = frozenset({"@task.stub", "@task.runtime", "ExternalRuntimeOperator"})
+#: The columns that identify an instance in its run. Before Airflow 3.4, a clear changes the ID.
+INSTANCE_KEY_COLUMNS = ("task_id", "region_id", "region_index") if HAS_REGIONS else ("task_id", "map_index")
 #: The JSON columns of ``hitl_detail``.
 _JSON_COLUMNS = (
     "options",
@@ -115,13 +117,10 @@ class RequestRow:
     @property
     def fields(self) -> dict[str, dict[str, Any]]:
         """The form fields with ``value`` and optional ``schema``. Older providers store only the value."""
-        fields = {}
-        for name, field in self.params.items():
-            if isinstance(field, dict) and "value" in field:
-                fields[name] = field
-            else:
-                fields[name] = {"value": field}
-        return fields
+        return {
+            name: field if isinstance(field, dict) and "value" in field else {"value": field}
+            for name, field in self.params.items()
+        }
 
 
 @dataclass(frozen=True)
@@ -473,15 +472,8 @@ def read_runs(run_id: str, dag_id: str | None = None) -> list[RunRecord]:
     if dag_id is not None:
         query = query.where(DagRun.dag_id == dag_id)
     return [
-        RunRecord(
-            row.dag_id,
-            row.run_id,
-            _get_state_name(row.state),
-            row.logical_date,
-            row.start_date,
-            row.end_date,
-        )
-        for row in fetch_rows(query.order_by(DagRun.dag_id))
+        RunRecord(run_dag_id, stored_run_id, _get_state_name(state), *dates)
+        for run_dag_id, stored_run_id, state, *dates in fetch_rows(query.order_by(DagRun.dag_id))
     ]
 
 

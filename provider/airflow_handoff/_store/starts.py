@@ -200,17 +200,15 @@ class InstanceReader:
     def read_closing_entries(self, attempts: Iterable[Attempt]) -> list[tuple[str, int, str, Details]]:
         """Return the task, map index, event and details of the log entries that ended these attempts."""
         attempts_by_id = {attempt.ti_id: attempt for attempt in attempts}
+        query = select(Log.id, Log.try_number, Log.event, Log.extra)
+        query = query.where(self._match_rows(Log), audit_log.match_task_events(_CLOSING_EVENTS))
         entries = []
-        for _, try_number, event, extra in sorted(fetch_rows(self._select_closing_entries())):
+        for _, try_number, event, extra in sorted(fetch_rows(query)):
             details = parse_details(event, extra)
             attempt = attempts_by_id.get(details.ti_id or "")
             if attempt and attempt.fields["try_number"] == try_number:
                 entries.append((attempt.task_id, attempt.map_index, event, details))
         return entries
-
-    def _select_closing_entries(self) -> AnySelect:
-        query = select(Log.id, Log.try_number, Log.event, Log.extra)
-        return query.where(self._match_rows(Log), audit_log.match_task_events(_CLOSING_EVENTS))
 
     def _select_instances(self, *columns: Any) -> AnySelect:
         iterations = (

@@ -15,7 +15,11 @@ from sqlalchemy import Text, and_, cast, delete, event, inspect, select
 from sqlalchemy.orm import Session, object_session
 
 from airflow_handoff._schema.keys import XCom
-from airflow_handoff._store.records import build_iteration_column, build_map_index_column
+from airflow_handoff._store.records import (
+    INSTANCE_KEY_COLUMNS,
+    build_iteration_column,
+    build_map_index_column,
+)
 from airflow_handoff._store.sql import borrow_session, parse_json
 from airflow_handoff.compat.versions import HAS_REGIONS
 
@@ -130,7 +134,9 @@ def _on_flush(session: Session, *_: object) -> None:
 
 def _on_statement(execution: Any) -> None:
     if _OBSERVER.get() and execution.is_delete and execution.statement.table.name == TI.__tablename__:
-        columns = [getattr(TI, name) for name in ("dag_id", "run_id", "dag_version_id", *_list_key_columns())]
+        columns = [
+            getattr(TI, name) for name in ("dag_id", "run_id", "dag_version_id", *INSTANCE_KEY_COLUMNS)
+        ]
         query = select(*columns).where(execution.statement.whereclause)
         for row in execution.session.execute(query).all():
             _record_change(execution.session, row, deleted=True)
@@ -146,18 +152,11 @@ def _record_change(session: Session | None, ti: Any, *, deleted: bool = False) -
                 return
         observer.runs[key] = ChangedRun(ti.dag_id, ti.run_id, ti.dag_version_id, _read_run_instances(*key))
     run = observer.runs[key]
-    instance_key = tuple(getattr(ti, name) for name in _list_key_columns())
+    instance_key = tuple(getattr(ti, name) for name in INSTANCE_KEY_COLUMNS)
     if deleted:
         run.deleted_keys.add(instance_key)
     else:
         run.cleared_keys.add(instance_key)
-
-
-def _list_key_columns() -> list[str]:
-    """Name the columns that identify an instance in its run. Before Airflow 3.4, a clear changes the ID."""
-    if HAS_REGIONS:
-        return ["task_id", "region_id", "region_index"]
-    return ["task_id", "map_index"]
 
 
 def _read_run_instances(session: Session, dag_id: str, run_id: str) -> dict[Any, tuple[Any, ...]]:
@@ -165,7 +164,7 @@ def _read_run_instances(session: Session, dag_id: str, run_id: str) -> dict[Any,
 
     columns = (TI.task_id, build_map_index_column(), build_iteration_column(), TI.state)
     dates = (TI.start_date, TI.end_date, TI.updated_at)
-    key = [getattr(TI, name).label(f"key_{name}") for name in _list_key_columns()]
+    key = [getattr(TI, name).label(f"key_{name}") for name in INSTANCE_KEY_COLUMNS]
     query = select(*key, *columns, *dates, cast(HITLDetail.options, Text)).select_from(TI)
     query = query.outerjoin(HITLDetail, HITLDetail.ti_id == TI.id)
     with session.no_autoflush:

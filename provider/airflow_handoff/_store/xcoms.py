@@ -21,7 +21,7 @@ from airflow_handoff._store.records import (
     build_iteration_column,
     build_map_index_column,
 )
-from airflow_handoff._store.sql import fetch_rows, fetch_scalar, open_read_session, sort_query
+from airflow_handoff._store.sql import fetch_rows, fetch_scalar, sort_query
 from airflow_handoff.compat.versions import HAS_REGIONS, HAS_TASK_STATE_STORE
 
 if TYPE_CHECKING:
@@ -92,13 +92,7 @@ def read_source_index(dag_id: str, run_id: str, task_id: str, key: str, position
 
 
 def _fetch_by_task_key(query: AnySelect, decode_value: Callable[[Any], Any]) -> dict[TaskKey, Any]:
-    with open_read_session() as session:
-        return {
-            TaskKey(row.dag_id, row.run_id, row.task_id, row.map_index, row.iteration): decode_value(
-                row.value
-            )
-            for row in session.execute(query)
-        }
+    return {TaskKey(*task): decode_value(value) for *task, value in fetch_rows(query)}
 
 
 def _select_xcom_map_index() -> Any:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from datetime import timedelta
 
 from airflow_handoff._airflow import accounts
-from airflow_handoff._store import dags, retention, users
+from airflow_handoff._store import dags, history, users
 from airflow_handoff.compat.policies import has_cluster_policy
 from airflow_handoff.doctor.finding import DoctorFinding
 
@@ -23,7 +23,7 @@ _DATABASE_CHECKS = (
 def is_readable() -> bool:
     """Return whether this process can read the metadata database."""
     try:
-        retention.read_first_entry_time()
+        history.read_oldest_entry_time()
     except Exception:
         return False
     return True
@@ -40,15 +40,18 @@ def check_access() -> Iterator[DoctorFinding]:
 def check_audit_log() -> Iterator[DoctorFinding]:
     """Report an audit log that was cleaned while a run with a request is still open."""
     try:
-        run = retention.read_oldest_open_run()
-        first_entry_at = retention.read_first_entry_time()
+        run = history.read_oldest_open_run()
+        first_entry_at = history.read_oldest_entry_time()
     except Exception:
         return  # check_access reports this.
-    if run is None or first_entry_at is None or first_entry_at <= run.started_at + _FIRST_ENTRY_DELAY:
+    if run is None or first_entry_at is None:
+        return
+    dag_id, run_id, started_at = run
+    if first_entry_at <= started_at + _FIRST_ENTRY_DELAY:
         return
     message = (
-        f"it starts on {first_entry_at:%Y-%m-%d %H:%M}, but run {run.run_id} of {run.dag_id} has been open "
-        f"since {run.started_at:%Y-%m-%d %H:%M}, so a retry can lose its votes"
+        f"it starts on {first_entry_at:%Y-%m-%d %H:%M}, but run {run_id} of {dag_id} has been open "
+        f"since {started_at:%Y-%m-%d %H:%M}, so a retry can lose its votes"
     )
     advice = "retain the log table for longer than any run stays open"
     yield DoctorFinding("audit-log-short", "warning", "audit log", message, advice)

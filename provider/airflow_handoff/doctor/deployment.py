@@ -32,10 +32,7 @@ def read_versions() -> dict[str, str]:
 
 def is_plugin_registered() -> bool:
     """Return whether Handoff's plugin is registered as an entry point."""
-    return any(
-        entry_point.name == "handoff"
-        for entry_point in importlib.metadata.entry_points(group="airflow.plugins")
-    )
+    return "handoff" in importlib.metadata.entry_points(group="airflow.plugins").names
 
 
 def read_link_key_strings() -> list[str]:

@@ -88,11 +88,16 @@ def find_class_problem(key: str, coordinators: Mapping[str, Any], setting: str) 
     return None
 
 
+def load_class(spec: Mapping[str, Any]) -> Any:
+    """Return the class of an entry in which :func:`find_class_problem` has found no problem."""
+    module_name, _, name = str(spec["classpath"]).rpartition(".")
+    return getattr(importlib.import_module(module_name), name)
+
+
 def _find_keyword_problem(key: str, spec: Mapping[str, Any], setting: str) -> str | None:
     classpath = str(spec["classpath"])
     context = f"{setting} names {classpath!r} for {key!r}"
-    module_name, _, name = classpath.rpartition(".")
-    cls = getattr(importlib.import_module(module_name), name)
+    cls = load_class(spec)
     kwargs = spec.get("kwargs") or {}
     parameters = inspect.signature(cls).parameters
     if not any(parameter.kind is parameter.VAR_KEYWORD for parameter in parameters.values()):
@@ -100,7 +105,7 @@ def _find_keyword_problem(key: str, spec: Mapping[str, Any], setting: str) -> st
             if keyword in parameters:
                 continue
             if keyword in _REMOVED_ARGUMENTS and classpath.startswith("airflow.sdk."):
-                hint = f"; airflow_handoff.coordinators.{name} does"
+                hint = f"; airflow_handoff.coordinators.{classpath.rpartition('.')[2]} does"
             else:
                 hint = format_suggestion(keyword, parameters)
             return f"{context}, which does not take {keyword!r}{hint}"

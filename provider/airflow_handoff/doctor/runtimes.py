@@ -26,7 +26,7 @@ from airflow_handoff.bundles.index import NOT_PACKED_ADVICE, NOT_PACKED_REASON, 
 from airflow_handoff.coordinators.languages import Language
 from airflow_handoff.coordinators.launch import UnsupportedSchema, apply_schema_policy
 from airflow_handoff.doctor.finding import DoctorFinding
-from airflow_handoff.doctor.queues import find_class_problem, find_coordinator_problem
+from airflow_handoff.doctor.queues import find_class_problem, find_coordinator_problem, load_class
 
 #: Maps a phrase in a coordinator's configuration error to a check code and advice.
 _PROBLEMS = (
@@ -66,7 +66,7 @@ def instantiate_coordinators(
             findings.append(DoctorFinding(check, "error", subject, problem, "correct the entry"))
             continue
         try:
-            coordinator = _instantiate_coordinator(specs[name])
+            coordinator = load_class(specs[name])(**dict(specs[name].get("kwargs") or {}))
         except Exception as error:
             message = f"cannot be instantiated: {type(error).__name__}: {error}"
             findings.append(DoctorFinding("wrong-value", "error", subject, message, "correct its kwargs"))
@@ -80,14 +80,6 @@ def instantiate_coordinators(
         if not problems:
             valid_coordinators[name] = coordinator
     return valid_coordinators, findings
-
-
-def _instantiate_coordinator(spec: Mapping[str, Any]) -> object:
-    import importlib
-
-    module, _, name = str(spec["classpath"]).rpartition(".")
-    coordinator_class = getattr(importlib.import_module(module), name)
-    return coordinator_class(**dict(spec.get("kwargs") or {}))
 
 
 def _classify_problem(subject: str, message: str) -> DoctorFinding:
