@@ -40,13 +40,9 @@ def parse_formatted_value(value: Any, text_format: object) -> Any:
         return value
 
 
-def convert_json_to_cell(value: Any, text_format: object = None) -> Cell:
+def convert_json_to_cell(original: Any, text_format: object = None) -> Cell:
     """Convert a JSON value to a cell. It stays text if a spreadsheet cannot hold it exactly."""
-    return convert_python_to_cell(parse_formatted_value(value, text_format), value)
-
-
-def convert_python_to_cell(value: Any, original: object) -> Cell:
-    """Like :func:`convert_json_to_cell`, for a value that was already parsed from *original*."""
+    value = parse_formatted_value(original, text_format)
     if isinstance(value, (str, bool)):
         return value
     if isinstance(value, float):

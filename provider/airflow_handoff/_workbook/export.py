@@ -57,9 +57,7 @@ class AuditWorkbook:
             for change in entry.get("changes") or ():
                 self._add_change(change, cells)
             for table in entry.get("tables") or ():
-                sheet = ""
-                if table["rows"]:
-                    sheet = self._add_rows(table, cells)
+                sheet = self._add_rows(table, cells) if table["rows"] else ""
                 self._add_release(table, cells, sheet)
 
     def add_about_sheet(self, about: Mapping[str, Any], warnings: Sequence[str]) -> None:
@@ -129,10 +127,7 @@ class AuditWorkbook:
             ]
             self._row_tables[names] = sheets.SheetWriter(self._book, "Released rows", headings)
         table = self._row_tables[names]
-        if table.row_count == 0:
-            self._sheet_sums[table] = release.get("sums", ())
-        else:
-            self._sheet_sums[table] = ()
+        self._sheet_sums[table] = release.get("sums", ()) if table.row_count == 0 else ()
         leading_cells = {**decision, "field": release["field"]}
         for number, row in enumerate(rows, 1):
             leading_cells["row"] = number
@@ -205,11 +200,9 @@ def _format_field(name: str, value: Any) -> Cell:
         return ""
     if name in _FORMATTERS:
         return _FORMATTERS[name](value)
-    if isinstance(value, str):
-        return value
     if isinstance(value, bool):
         return "yes" if value else "no"
-    if isinstance(value, int | float):
+    if isinstance(value, str | int | float):
         return value
     if isinstance(value, list):
         return " | ".join(map(str, value))

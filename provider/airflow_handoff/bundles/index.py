@@ -106,9 +106,7 @@ class Catalogue:
         """
         paths = [path for path, entry in self.entries.items() if dag_id in entry["metadata"].get("dags", ())]
         if len(paths) > 1 and self.kind == "executable":  # Removing the execute bit disables an old copy.
-            executable_paths = [path for path in paths if os.access(path, os.X_OK)]
-            if executable_paths:
-                paths = executable_paths
+            paths = [path for path in paths if os.access(path, os.X_OK)] or paths
         if len(paths) == 1:
             return _build_bundle(paths[0], self.entries[paths[0]])
         location = ":".join(map(str, self.roots))
@@ -181,25 +179,20 @@ class BundleIndex:
         cached_entries = self._load_cache()
         prebuilt_index = PrebuiltIndex(self.roots, self.kind)
         entries: dict[str, Any] = {}
-        has_new_entries = False
         unreadable: list[Rejected] = []
         for path, file_stat in walk(self.roots, unreadable):
             key = list(identity(file_stat))
             entry = cached_entries.get(path)
             if entry is None or entry["key"] != key:
                 entry = prebuilt_index.get_entry(path, file_stat, key)
-                if entry is not None:
-                    has_new_entries = True
             if entry is None:
                 entry = {"key": key, **self._read_entry(Path(path))}
-                has_new_entries = True
                 if time.time() - max(file_stat.st_ctime, file_stat.st_mtime) < _MIN_CACHEABLE_AGE_SECONDS:
                     entry["unsettled"] = True
             entries[path] = entry
-        if has_new_entries or entries.keys() != cached_entries.keys():
-            cacheable_entries = {path: entry for path, entry in entries.items() if "unsettled" not in entry}
-            if cacheable_entries != cached_entries:
-                self._store_cache(cacheable_entries)
+        cacheable_entries = {path: entry for path, entry in entries.items() if "unsettled" not in entry}
+        if cacheable_entries != cached_entries:
+            self._store_cache(cacheable_entries)
         return self._build_catalogue(entries, unreadable)
 
     def ship(self) -> list[Path]:

@@ -11,7 +11,6 @@ Read Node.js bundles and Python scripts, which embed their manifest in a comment
 from __future__ import annotations
 
 import base64
-import binascii
 import itertools
 import os
 from collections.abc import Mapping
@@ -101,7 +100,7 @@ def _validate_and_strip_line(line: bytes) -> bytes:
 def _decode_base64(content: bytes) -> bytes:
     try:
         return base64.b64decode(content.strip(), validate=True)
-    except (binascii.Error, ValueError) as error:
+    except ValueError as error:
         raise InvalidBundle(f"the manifest is not base64: {error}", "manifest-base64") from error
 
 

@@ -199,9 +199,7 @@ def _parse_build_file(path: Path, folder: Path, table: Mapping[str, object]) -> 
     if "build_file" not in table:
         return None
     build_path = folder / _require_string(path, "build_file", table["build_file"])
-    key = None
-    if "key" in table:
-        key = _require_string(path, "key", table["key"])
+    key = _require_string(path, "key", table["key"]) if "key" in table else None
     release_path = None
     if "release_file" in table:
         release_path = folder / _require_string(path, "release_file", table["release_file"])

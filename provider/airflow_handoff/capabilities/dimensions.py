@@ -259,7 +259,4 @@ def load_known_schemas() -> dict[tuple[int, ...], tuple[str, ...]]:
     """Return the supervisor schema versions that each Airflow release accepts, such as (3, 4, 1)."""
     path = Path(__file__).with_name("schemas.yaml")
     data = load_yaml(path.read_text(encoding="utf-8"))
-    schemas_by_release: dict[tuple[int, ...], tuple[str, ...]] = {}
-    for release, versions in data.items():
-        schemas_by_release[tuple(map(int, release.split(".")))] = tuple(versions)
-    return schemas_by_release
+    return {tuple(map(int, release.split("."))): tuple(versions) for release, versions in data.items()}

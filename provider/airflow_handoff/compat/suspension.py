@@ -106,11 +106,6 @@ def get_timer_delay() -> timedelta:
     return get_resume_delay(rescheduled=uses_edge())
 
 
-def get_notifier_timeout() -> float:
-    """Return how many seconds one notifier may take: ``[handoff] notifier_timeout``."""
-    return settings.get_number("notifier_timeout")
-
-
 def find_delivery_error(next_method: str, next_kwargs: Mapping[str, Any] | None) -> str | None:
     """Return the error if Airflow stored an answer but could not pass it to the task, or else ``None``.
 

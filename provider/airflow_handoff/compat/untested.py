@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
+from airflow_handoff._schema.keys import ASK_METHOD
 from airflow_handoff.compat import settings, versions
-
-#: The ``next_method`` with which the SDKs resume after an answer.
-_ASK_METHOD = "handoff_sdk.ask_human"
 
 
 def describe_untested_version(next_method: str | None = None) -> str | None:
@@ -13,7 +11,7 @@ def describe_untested_version(next_method: str | None = None) -> str | None:
 
     :param next_method: The method in which the task resumes. An answer to ``ask_human`` must not be lost.
     """
-    if not versions.IS_UNTESTED or next_method == _ASK_METHOD:
+    if not versions.IS_UNTESTED or next_method == ASK_METHOD:
         return None
     version = ".".join(map(str, versions.get_airflow_version() or ()))
     if settings.get_text("untested_airflow") == version:

@@ -124,10 +124,8 @@ HAS_WORKER_DEFAULT_TIMEOUT = _VERSION >= (3, 5)
 
 def get_installed_versions(names: tuple[str, ...]) -> dict[str, str]:
     """Return the version of each named distribution that is installed."""
-    from importlib.metadata import distributions
-
     versions = {}
     for name in names:
-        if distribution := next(iter(distributions(name=name)), None):
+        if distribution := next(iter(importlib.metadata.distributions(name=name)), None):
             versions[name] = distribution.version
     return versions

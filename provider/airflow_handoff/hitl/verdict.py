@@ -250,7 +250,7 @@ def _count_vote(state: RequestState, rules: Rules, vote: Vote, now: datetime) ->
     ]
     retained_votes = other_votes
     if vote.approved:
-        vote = _record_changes(state, vote)
+        vote = vote.model_copy(update={"changed": find_changed_values(state, vote)})
         retained_votes = [other for other in other_votes if _still_counts(other, new_approval=vote)]
     votes = (*retained_votes, vote)
     if counting.count_votes(votes, "rejected") >= rules.required_rejections:
@@ -261,7 +261,7 @@ def _count_vote(state: RequestState, rules: Rules, vote: Vote, now: datetime) ->
         return Revised(vote, (*retained_votes, vote))
     if counting.has_quorum(rules, votes):
         return Approved(vote, votes)
-    if counting.have_all_voted(rules, votes, vote.level):
+    if counting.count_outstanding_votes(rules, votes, vote.level) == 0:
         return Rejected(vote, votes, exhausted=True)
     if vote.changed or retained_votes != other_votes:
         return Corrected(vote, votes)
@@ -297,11 +297,6 @@ def _refuse_repeated_vote(state: RequestState, vote: Vote) -> Refused | None:
     if existing_vote.chosen_options == vote.chosen_options and not (is_correction or becomes_final):
         return Refused((str(counting.describe_vote_to_voter(state, user)),), "voted")
     return None
-
-
-def _record_changes(state: RequestState, vote: Vote) -> Vote:
-    """Record the form values that an approval has corrected."""
-    return vote.model_copy(update={"changed": find_changed_values(state, vote)})
 
 
 def _record_edits(state: RequestState, vote: Vote) -> Vote:

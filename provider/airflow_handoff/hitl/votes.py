@@ -236,11 +236,6 @@ def describe_missing_approvals(rules: Rules, votes: Sequence[Vote]) -> tuple[str
     return tuple(phrases)
 
 
-def have_all_voted(rules: Rules, votes: Sequence[Vote], level: int) -> bool:
-    """Return whether all users who are eligible at *level* or later have voted."""
-    return count_outstanding_votes(rules, votes, level) == 0
-
-
 def count_outstanding_votes(rules: Rules, votes: Sequence[Vote], level: int) -> int | None:
     """Count the users of *level* or a later one who have not voted. Return ``None`` if any user can vote."""
     current_users = list_users_at_level(rules, level)

@@ -13,10 +13,9 @@ from airflow_handoff._airflow import metrics, plugin_calls
 from airflow_handoff._request import outcomes, telemetry
 from airflow_handoff._request.definition import RequestArguments
 from airflow_handoff._request.functions import await_result
-from airflow_handoff.compat import standard
+from airflow_handoff.compat import settings, standard
 from airflow_handoff.compat.suspension import (
     TimeLimitExceeded,
-    get_notifier_timeout,
     limit_duration,
     pause_execution_timeout,
 )
@@ -351,7 +350,7 @@ class Notifications:
     ) -> Iterator[tuple[Any, BaseException | None]]:
         """Call each notifier and yield it with its exception, if any."""
         standard.register_virtual_subclasses(load=True)
-        timeout_seconds = get_notifier_timeout()
+        timeout_seconds = settings.get_number("notifier_timeout")
         with pause_execution_timeout():
             for notifier in notifiers:
                 failure: BaseException | None = None

@@ -21,9 +21,7 @@ def check_manifest(
     :param require_evidence: Also require passing evidence for each claim, for this SDK version and schema.
     """
     rules = (*RULES, *PROOF_RULES) if require_evidence else RULES
-    findings: set[ManifestFinding] = set()
-    for run_rule in rules:
-        findings.update(run_rule(subject))
+    findings = {finding for run_rule in rules for finding in run_rule(subject)}
     return tuple(sorted(findings))
 
 

@@ -7,7 +7,7 @@ deciding task must also have succeeded. ``docs/contributing/architecture.md`` ha
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import NamedTuple
 
 from airflow_handoff.hitl.guards import denials as reasons
@@ -135,7 +135,8 @@ class StartCheck:
         items = join_check.list_items(join) if join else ()
         node_denials: Denials = {}
         for index in {None}.union(*exclusions, *required, *alternatives.values(), items):
-            denial = _find_first_denial(get_denial(denials, index) for denials in (*exclusions, *required))
+            candidates = (get_denial(denials, index) for denials in (*exclusions, *required))
+            denial = next(filter(None, candidates), None)
             by_parent = {name: get_denial(denials, index) for name, denials in alternatives.items()}
             if denial is None and join:
                 denial = _deny_join(join_check, join, index, by_parent)
@@ -376,10 +377,6 @@ def _find_needed_parents(graph: Graph, task_id: str, *, is_starting: bool, is_jo
 def get_denial(denials: Denials, index: int | None) -> Denial | None:
     """Return the denial of one map index."""
     return denials.get(index, denials[None])
-
-
-def _find_first_denial(denials: Iterable[Denial | None]) -> Denial | None:
-    return next(filter(None, denials), None)
 
 
 def _deny_if_all_denied(denials: list[Denial | None]) -> Denial | None:

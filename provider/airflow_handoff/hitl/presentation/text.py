@@ -32,13 +32,7 @@ _PLAIN_LETTERS = str.maketrans({"ø": "o", "ł": "l", "đ": "d", "\u0131": "i", 
 
 def escape_markdown(text: str) -> str:
     """Escape Markdown syntax in *text*."""
-    return _SYNTAX.sub(_escape_match, text)
-
-
-def _escape_match(match: re.Match[str]) -> str:
-    if match[1]:
-        return f"\\{match[1]}"
-    return match[0]  # Underscores inside a word.
+    return _SYNTAX.sub(lambda match: f"\\{match[1]}" if match[1] else match[0], text)
 
 
 def is_invisible(char: str) -> bool:

@@ -159,13 +159,10 @@ def _attribute_corrections(
             # Every change of a secret looks the same.
             if identity not in earlier_changes or change.before == change.after:
                 vote_by_identity[identity] = vote
-    corrections = []
-    for identity, change in _index_by_identity(compare(values)).items():
-        if identity in vote_by_identity:
-            corrections.append(change.attribute_to(vote_by_identity[identity]))
-        else:
-            corrections.append(change)
-    return corrections
+    return [
+        change.attribute_to(vote_by_identity[identity]) if identity in vote_by_identity else change
+        for identity, change in _index_by_identity(compare(values)).items()
+    ]
 
 
 def _split_changes(vote: Vote) -> tuple[dict[str, Any], dict[str, Any]]:

@@ -195,12 +195,7 @@ class TableReview:
     def list_released_keys(self, patch: Patch) -> list[str]:
         """Return the rows that *patch* releases. An excluded row keeps its state in ``before``."""
         before = self.before or {}
-        keys = []
-        for key in self.keys:
-            source_rows = before if key in patch.excluded else self.proposed
-            if key in source_rows:
-                keys.append(key)
-        return keys
+        return [key for key in self.keys if key in (before if key in patch.excluded else self.proposed)]
 
     def list_cell_errors(self, key: str, column: str, value: Any, formats: Formats = CANONICAL) -> list[str]:
         """Return why a cell cannot have this value."""
