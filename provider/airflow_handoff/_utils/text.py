@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import unicodedata
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 
@@ -65,3 +66,11 @@ def format_actor(name: str | None, on_behalf_of: str | None, *, in_list: bool = 
     if on_behalf_of and in_list:
         return f"{name} (for {on_behalf_of})"
     return f"{name} for {on_behalf_of}" if on_behalf_of else name
+
+
+def measure_width(text: str) -> int:
+    """Return the number of columns that the text takes in a monospaced font."""
+    if text.isascii():
+        return len(text)
+    characters = [character for character in text if not unicodedata.combining(character)]
+    return sum(2 if unicodedata.east_asian_width(character) in "WF" else 1 for character in characters)

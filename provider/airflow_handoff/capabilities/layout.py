@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-import unicodedata
+
+from airflow_handoff._utils.text import measure_width
 
 #: Escapes of characters that cannot start any markup in their position. The last group is the character.
 _NEEDLESS_ESCAPE = re.compile(
@@ -27,18 +28,10 @@ def _align_table(table: str) -> str:
     # A pipe within a cell is escaped, so it never follows a space.
     header, _rule, *rows = (line[2:-2].split(" | ") for line in table.split("\n"))
     widths = [
-        max(_MIN_COLUMN_WIDTH, *map(_measure_width, column)) for column in zip(header, *rows, strict=True)
+        max(_MIN_COLUMN_WIDTH, *map(measure_width, column)) for column in zip(header, *rows, strict=True)
     ]
     lines = []
     for row in (header, ["-" * width for width in widths], *rows):
-        cells = [cell + " " * (width - _measure_width(cell)) for cell, width in zip(row, widths, strict=True)]
+        cells = [cell + " " * (width - measure_width(cell)) for cell, width in zip(row, widths, strict=True)]
         lines.append(f"| {' | '.join(cells)} |")
     return "\n".join(lines)
-
-
-def _measure_width(text: str) -> int:
-    """Return the number of columns that the text takes in a monospaced font."""
-    if text.isascii():
-        return len(text)
-    characters = [character for character in text if not unicodedata.combining(character)]
-    return sum(2 if unicodedata.east_asian_width(character) in "WF" else 1 for character in characters)

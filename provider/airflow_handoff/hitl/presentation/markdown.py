@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import functools
 import re
-import unicodedata
 from collections.abc import Iterator, Sequence
 from html import escape
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from airflow_handoff._utils.text import measure_width
 from airflow_handoff.hitl.presentation.addresses import is_web_address
 from airflow_handoff.hitl.question_parts import MAX_BODY_CHARS
 
@@ -326,7 +326,7 @@ def _render_inline(node: SyntaxTreeNode) -> str:
 def _render_table(rows: Sequence[Sequence[str]], aligned: bool) -> str:
     """Format a table in columns, or one cell per line if it is too wide."""
     rows = [[" ".join(cell.split()) for cell in row] for row in rows]
-    widths = [max(map(_measure_width, column)) for column in zip(*rows, strict=True)]
+    widths = [max(map(measure_width, column)) for column in zip(*rows, strict=True)]
     head, *body = rows
     if not any(head):
         return "\n".join(": ".join(row) for row in body)
@@ -344,11 +344,5 @@ def _render_table(rows: Sequence[Sequence[str]], aligned: bool) -> str:
 
 
 def _pad_cell(cell: str, width: int, align_right: bool) -> str:
-    padding = " " * (width - _measure_width(cell))
+    padding = " " * (width - measure_width(cell))
     return padding + cell if align_right else cell + padding
-
-
-def _measure_width(text: str) -> int:
-    """Return the display width of a string. Wide East Asian characters take two columns."""
-    wide_chars = sum(unicodedata.east_asian_width(char) in "WF" for char in text)
-    return len(text) + wide_chars

@@ -39,6 +39,13 @@ def test_a_table_stays_a_table_in_text() -> None:
     )
 
 
+@pytest.mark.parametrize("name", ["Cafe\u0301", "Caf\u00e9", "\u304b\u3099\u3059", "\u304c\u3059"])
+def test_combining_characters_take_no_column(name: str) -> None:
+    """Each name takes four columns, whether or not its marks are separate characters."""
+    table = f"| Item | EUR |\n|-|-|\n| {name} | 5 |\n| Desk | 120 |"
+    assert render_text(table) == f"Item  EUR\n----  ---\n{name}    5\nDesk  120"
+
+
 def test_a_wide_table_is_written_cell_by_cell() -> None:
     """Email clients would otherwise wrap its lines."""
     wide = f"| Item | Why |\n|-|-|\n| Chair | {'because ' * 10} |"
