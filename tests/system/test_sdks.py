@@ -64,6 +64,7 @@ def build_readme_python() -> None:
     README_ROOT.mkdir(parents=True, exist_ok=True)
     tasks = next(block for block in blocks("python", "python") if '@task("numbers"' in block)
     work = README_ROOT / "work"
+    run(["git", "init", "--quiet", work], README_ROOT)  # The checkout ignores it, so pack would refuse it.
     shutil.rmtree(README_ROOT / "bundles", ignore_errors=True)
     shutil.rmtree(README_ROOT / "executables", ignore_errors=True)
     (README_ROOT / "module.py").write_text(tasks.replace('"numbers"', '"readme_module"'))
