@@ -5,9 +5,6 @@ Airflow shows the task state store to readers of task instances, and form values
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Any
-
 from starlette.concurrency import run_in_threadpool
 from starlette.types import ASGIApp, Receive, Scope, Send
 
@@ -25,18 +22,18 @@ async def serve_masked(app: ASGIApp, dag_id: str | None, scope: Scope, receive: 
     call = GuardedCall(scope)
     reader = Reader(lambda: call.user)
 
-    def mask(content: dict[str, Any]) -> bool:
+    def mask_response(response: BufferedResponse) -> BufferedResponse:
+        content = response.parse_json()
+        if not isinstance(content, dict):
+            return response
         if dag_id is None:
-            return reader.mask_hitl_details(list_hitl_details(content))
-        return reader.mask_results(dag_id, content)
+            is_masked = reader.mask_hitl_details(list_hitl_details(content))
+        else:
+            is_masked = reader.mask_results(dag_id, content)
+        return response.copy_with_json(content) if is_masked else response
 
     async def send_masked(response: BufferedResponse) -> None:
-        response = await run_in_threadpool(_mask_response, response, mask)
+        response = await run_in_threadpool(mask_response, response)
         await response.send_to(send)
 
     await app(scope, receive, buffer_response(send_masked, {200}, send))
-
-
-def _mask_response(response: BufferedResponse, mask: Callable[[Any], bool]) -> BufferedResponse:
-    content = response.parse_json()
-    return response.copy_with_json(content) if isinstance(content, dict) and mask(content) else response

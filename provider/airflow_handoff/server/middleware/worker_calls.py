@@ -171,7 +171,7 @@ def _dispatch_call(record: RequestRecord, key: str) -> object:
 
 def _store_pushed_value(record: RequestRecord, key: str, value: Any) -> None:
     if key == XCom.ONCE:
-        result = json.loads(value) if isinstance(value, str) else value  # Workers of 0.12 send both.
+        result = json.loads(value)
         details = entries.Once(name=result["name"], encrypted=audit_log.encrypt_value(result["value"]))
         if result.get("types"):  # Their paths have the keys of the value.
             details.encrypted_types = audit_log.encrypt_value(result["types"])
@@ -189,13 +189,9 @@ def _store_pushed_value(record: RequestRecord, key: str, value: Any) -> None:
         if is_handled_by_handoff(record):
             unused_uploads.remove_unused_uploads(record.dag_id, record.run_id, record.task_key)
     # Airflow 3.4 lets a task replace the note but not read it, which would lose what users wrote.
-    elif is_handled_by_handoff(record):
-        _append_run_note(record, value)
-
-
-def _append_run_note(record: RequestRecord, value: object) -> None:
-    was_appended = notes.append_to_run_note(record.dag_id, record.run_id, str(value))
-    if not was_appended:
+    elif is_handled_by_handoff(record) and not notes.append_to_run_note(
+        record.dag_id, record.run_id, str(value)
+    ):
         log.warning("The note of Dag %s, run %s is too long to add %r", record.dag_id, record.run_id, value)
 
 

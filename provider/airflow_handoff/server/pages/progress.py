@@ -96,10 +96,8 @@ def open_next_request(
 
 
 def _build_request_url(request: Request, stored_request: StoredRequest, position: ListQuery | None) -> str:
-    url = build_page_url(request, stored_request.record)
-    if position is None:
-        return url
-    return join_query(url, position.encode_position())
+    position_query = position.encode_position() if position else None
+    return join_query(build_page_url(request, stored_request.record), position_query)
 
 
 @router.get("/progress")

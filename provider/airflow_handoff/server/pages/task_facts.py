@@ -43,11 +43,8 @@ def describe_task_result(request: StoredRequest, outcome: Outcome | None, ending
         return "processing failed afterwards" if has_failed and not outcome.get("code") else ""
     if has_failed and not (record.row and record.row.responded_at):
         return "processing failed"
-    if has_failed and _is_handoff_task(request) and not (ending and ending.outcome == "withdrawn"):
+    if not has_failed or (ending and ending.outcome == "withdrawn"):
+        return ""
+    if record.task_id in approval_keys.read_approval_keys(record.dag_id, record.dag_version_id):
         return "processing failed before the answer took effect"
     return ""
-
-
-def _is_handoff_task(request: StoredRequest) -> bool:
-    record = request.record
-    return record.task_id in approval_keys.read_approval_keys(record.dag_id, record.dag_version_id)

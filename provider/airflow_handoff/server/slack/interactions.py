@@ -281,9 +281,7 @@ def _find_airflow_user(member: str, state: RequestState) -> Respondent:
             ]
             users.update(assignees or [Respondent.from_value(name)])
     if len(users) != 1:
-        problem = "is not mapped to an Airflow user"
-        if users:
-            problem = "is mapped to several Airflow users"
+        problem = "is mapped to several Airflow users" if users else "is not mapped to an Airflow user"
         raise ApiError(403, f"Your Slack account {problem} for this request. Open the request to log in.")
     return users.pop()
 

@@ -218,12 +218,6 @@ def _iter_notes(recorded: RecordedRequest, status: Status, names: DisplayNames) 
     yield from map(reading.describe_unreadable_entry, recorded.filter_entries(entries.Unreadable))
 
 
-def _find_uncounted_answers(recorded: RecordedRequest) -> set[int]:
-    """Return the IDs of the answers that are known not to have counted."""
-    effects_by_id = effects.compute_closed_effects(recorded.entries)
-    return {entry_id for entry_id, effect in effects_by_id.items() if effect.counted is False}
-
-
 def _build_record_details(
     recorded: RecordedRequest,
     restricted_user: str | None,
@@ -259,7 +253,8 @@ def _build_record_details(
 def _iter_timeline_entries(
     recorded: RecordedRequest, restricted_user: str | None, formats: Formats
 ) -> Iterator[TimelineEntry]:
-    uncounted_ids = _find_uncounted_answers(recorded)
+    effects_by_id = effects.compute_closed_effects(recorded.entries)
+    uncounted_ids = {entry_id for entry_id, effect in effects_by_id.items() if effect.counted is False}
     revised_ids = find_revised_rejections(recorded.entries)
     earlier_ids = questions.find_answers_to_earlier_questions(recorded.entries)
     answers = {log_entry.id: log_entry for log_entry in recorded.filter_entries(entries.Answer)}

@@ -113,17 +113,13 @@ def parse_history_query(request: Request) -> ListQuery:
     return replace(query, since=parameters.get("since", default_since), until=until)
 
 
-def _load_request_page(user: BaseUser, query: ListQuery) -> inbox.RequestPage:
-    return inbox.list_requests(user, query.view, query.filters, query.order, query.per_page, query.offset)
-
-
 def _render_list(request: Request, user: BaseUser, query: ListQuery, **content: Any) -> Response:
     if query.view == "history" and query.since is None:
         query = parse_history_query(request)
     if query.view == "history":
         content |= _build_history_content(request, user, query)
     else:
-        page = _load_request_page(user, query)
+        page = inbox.list_requests(user, query.view, query.filters, query.order, query.per_page, query.offset)
         names = DisplayNames(user)
         obstacles = _find_page_obstacles(page, names)
         descriptions = read_descriptions(page.requests)

@@ -147,12 +147,6 @@ def _build_comparison(shown_result: ShownResult | None, formats: Formats) -> dic
     return {"comparison": {"changes": changes, "omission": comparison.describe_omission()}}
 
 
-def _read_compared_result(request: StoredRequest, snapshot: entries.Snapshot) -> ShownResult | None:
-    if not any(file.name == BEFORE_FILE_NAME and not file.uploaded_to for file in snapshot.attachments):
-        return None
-    return parse_recorded_result(read_outcomes([request]).get(request.record.ti_id))
-
-
 def _build_snapshot_content(request: StoredRequest, formats: Formats) -> dict[str, Any]:
     """Return the content of a finished task's request, if the audit log has all of it."""
     snapshot = _read_outcome_snapshot(request)
@@ -162,11 +156,14 @@ def _build_snapshot_content(request: StoredRequest, formats: Formats) -> dict[st
     if snapshot.types is None or snapshot.truncated:
         return {}
     submitted = render_markdown(snapshots.render_values_as_markdown(snapshot, formats), limit=None)
+    compared_result = None
+    if any(file.name == BEFORE_FILE_NAME and not file.uploaded_to for file in snapshot.attachments):
+        compared_result = parse_recorded_result(read_outcomes([request]).get(request.record.ti_id))
     return {
         "body": render_markdown(snapshots.get_description(snapshot)),
         "submitted": submitted,
         "has_lone_text": snapshots.get_lone_text(snapshot) is not None,
-        **_build_comparison(_read_compared_result(request, snapshot), formats),
+        **_build_comparison(compared_result, formats),
         "is_current": True,
     }
 

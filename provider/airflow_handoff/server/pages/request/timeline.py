@@ -484,12 +484,6 @@ def convert_log_entry(log_entry: AnyLogEntry) -> TimelineEntry:
 
 
 def _add_answer_details(entry: TimelineEntry, answer: kinds.Answer, answered_at: datetime) -> TimelineEntry:
-    notes = []
-    if answer.channel:
-        notes.append(f"via {channels.describe_channel(answer.channel)}")
-    other_users = []
-    if answer.on_behalf_of:
-        other_users.append(("for", answer.on_behalf_of.name))
     sent_at = None
     if answer.arrived_at is not None and answered_at - answer.arrived_at > _NOTICEABLE_DELAY:
         sent_at = answer.arrived_at
@@ -498,8 +492,8 @@ def _add_answer_details(entry: TimelineEntry, answer: kinds.Answer, answered_at:
         entry.user,
         entry.action,
         comment=answer.comment or None,
-        notes=notes,
-        other_users=other_users,
+        notes=[f"via {channels.describe_channel(answer.channel)}"] if answer.channel else [],
+        other_users=[("for", answer.on_behalf_of.name)] if answer.on_behalf_of else [],
         sent_at=sent_at,
         options=answer.chosen_options,
     )
@@ -580,16 +574,13 @@ def _convert_stored_votes(outcome: Outcome, describe_changes: ChangeDescriber) -
 
 def _convert_vote(vote: Vote, describe_changes: ChangeDescriber) -> TimelineEntry:
     name = vote.respondent.name if vote.respondent else ""
-    other_users = []
-    if vote.on_behalf_of:
-        other_users.append(("for", vote.on_behalf_of.name))
     return TimelineEntry(
         vote.responded_at,
         name,
         describe_choice(vote.chosen_options),
         comment=vote.comment,
         changes=describe_changes(vote.changed),
-        other_users=other_users,
+        other_users=[("for", vote.on_behalf_of.name)] if vote.on_behalf_of else [],
         options=vote.chosen_options,
     )
 
@@ -599,9 +590,8 @@ def _find_table(
 ) -> ShownTable | None:
     if request.state:
         return request.state.table
-    for details in (
-        log_entry.details for log_entry in audit_log.filter_by_kind(log_entries, kinds.AboutRequest)
-    ):
+    for log_entry in audit_log.filter_by_kind(log_entries, kinds.AboutRequest):
+        details = log_entry.details
         if details.ti_id == request.record.ti_id and details.question and details.question.table:
             return snapshots.to_shown_table(details.question.table)
     table_fields = (outcome.get("result") or {}).get("table")

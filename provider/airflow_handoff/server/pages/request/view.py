@@ -287,11 +287,8 @@ def _build_error_feedback(
     # After a double click, the first answer was saved.
     if receipt.has_latest_answer(page["request"], user) or error.code == "link_used":
         form_data = None
-    return {
-        "notice": _build_error_notice(
-            page["request"], error, form_data, page["names"], keeps_input=keeps_input
-        )
-    }
+    notice = _build_error_notice(page["request"], error, form_data, page["names"], keeps_input=keeps_input)
+    return {"notice": notice}
 
 
 def _choose_status(request: StoredRequest, description: Description, names: DisplayNames) -> Status:
@@ -390,13 +387,10 @@ def _build_pending_content(
         defaults = state.defaults
     elif row:
         defaults = row.defaults
-    newer_query = None
-    if newer_request:
-        newer_query = build_page_query(newer_request.record)
     row_fields = row.fields if row else ()
     return {
         "newer": newer_request,
-        "newer_query": newer_query,
+        "newer_query": build_page_query(newer_request.record) if newer_request else None,
         "disabled": restriction,
         "read_only": set(offered_options) <= set(restriction.options),
         "delay": math.ceil(request.compute_resume_wait(now, AnswerService.from_settings().resume_delay)),
@@ -582,9 +576,10 @@ def choose_template(page: dict[str, Any]) -> str:
     return "summary.html" if "summary" in page else "answer.html"
 
 
-def _mask_conf(record: records.RequestRecord, conf: object) -> Any:
+def _render_conf(record: records.RequestRecord, conf: object) -> str:
     schemas = dags.read_param_schemas(record.dag_id, record.dag_version_id)
-    return secrets.redact_on_server(mask_params(to_jsonable_python(conf, fallback=str), schemas))
+    masked_conf = secrets.redact_on_server(mask_params(to_jsonable_python(conf, fallback=str), schemas))
+    return render_markdown(rendering.render_value(masked_conf, CANONICAL, layout=rendering.Layout.MESSAGE))
 
 
 def build_account_content(page: dict[str, Any], user: BaseUser) -> dict[str, Any]:
@@ -603,7 +598,6 @@ def build_account_content(page: dict[str, Any], user: BaseUser) -> dict[str, Any
         query = f"?{urlencode(record.region.query)}"
     conf = records.read_run_conf(record.dag_id, record.run_id)
     own_assignments, other_assignments = reassignments.list_reassignable_assignees(request, user)
-    plain_conf = _mask_conf(record, conf) if conf else None
     return {
         **account_content,
         "airflow": {
@@ -611,11 +605,7 @@ def build_account_content(page: dict[str, Any], user: BaseUser) -> dict[str, Any
             "task": f"{task_path}/details{query}",
             "log": f"{task_path}{query}",
         },
-        "conf": render_markdown(
-            rendering.render_value(plain_conf, CANONICAL, layout=rendering.Layout.MESSAGE)
-        )
-        if conf
-        else "",
+        "conf": _render_conf(record, conf) if conf else "",
         "may_withdraw": request.is_pending and withdrawal.may_withdraw(request, user),
         "reassignment_delay": reassignments.describe_delay(request),
         "reassignable": [*own_assignments, *other_assignments],

@@ -106,9 +106,7 @@ class Grid:
         self.review = self.index.review
         self.rows = PatchedRows(self.index, self.patch)
         self.pressed = self.form_data.get("go", "")
-        self.focus = None
-        if self.pressed.startswith("row:"):
-            self.focus = self.pressed.removeprefix("row:")
+        self.focus = self.pressed.removeprefix("row:") if self.pressed.startswith("row:") else None
         self.selection = RowSelection(
             self.rows, self.formats, self.form_data, {key for key, _ in self.errors}
         )

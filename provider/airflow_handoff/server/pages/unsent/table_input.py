@@ -357,9 +357,7 @@ class UnsentEdits:
     def describe_exclusions(self) -> Iterator[str]:
         """List the rows that the user has excluded or included again."""
         for key, reason in self.excluded.items():
-            if reason:
-                yield f"{self._format_row_name(key)} excluded: {reason}"
-            else:
-                yield f"{self._format_row_name(key)} excluded"
+            suffix = f": {reason}" if reason else ""
+            yield f"{self._format_row_name(key)} excluded{suffix}"
         for key in self.included:
             yield f"{self._format_row_name(key)} included again"

@@ -160,8 +160,8 @@ async def _authenticate_and_parse(request: Request, address: Address) -> tuple[I
         task_key,
         post,
         sender,
-        idempotency=_compute_sha256(unique_key.encode())[:32],
-        digest=_compute_sha256(body),
+        idempotency=hashlib.sha256(unique_key.encode()).hexdigest()[:32],
+        digest=hashlib.sha256(body).hexdigest(),
         received_at=datetime.now(UTC),
         keyed_by_signature=not idempotency_key,
         user=user,
@@ -221,10 +221,6 @@ def _find_signed_address(
     raise ApiError(401, problem, code="signature")
 
 
-def _compute_sha256(data: bytes) -> str:
-    return hashlib.sha256(data).hexdigest()
-
-
 # -- Processing
 
 
@@ -233,9 +229,8 @@ async def _process_callback(
 ) -> CallbackTaken:
     async with service.create_queue_place(incoming.to_submission()) as place:
         for _ in range(_MAX_ATTEMPTS):
-            if (
-                earlier_response := await run_in_threadpool(_find_earlier_response, incoming, rules)
-            ) is not None:
+            earlier_response = await run_in_threadpool(_find_earlier_response, incoming, rules)
+            if earlier_response is not None:
                 return earlier_response
             # A ticket postpones the timeout, so the sender is authorized before waiting, and again after it.
             await run_in_threadpool(_authorize_before_waiting, incoming, rules)

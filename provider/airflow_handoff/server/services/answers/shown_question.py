@@ -83,9 +83,7 @@ def matches_marker_spaces(request: StoredRequest, spaces: str) -> bool:
     """Return whether *spaces* marks the pending question, as read before or after suspension."""
     record = request.record
     digest_marker = f"{record.ti_id}:{request.digest}"
-    time_marker = ""
-    if record.row:
-        time_marker = f"{record.ti_id}:@{record.row.created_at.isoformat()}"
+    time_marker = f"{record.ti_id}:@{record.row.created_at.isoformat()}" if record.row else ""
     return spaces in (encode_as_spaces(digest_marker), encode_as_spaces(time_marker))
 
 

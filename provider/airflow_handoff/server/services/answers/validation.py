@@ -274,16 +274,13 @@ def _build_request_url(request: StoredRequest) -> str:
     is_absolute = base_url.startswith(("http://", "https://"))
     if not is_absolute:
         base_url = "http://airflow.invalid"  # A placeholder that is removed below.
-    region = None
-    if record.region and record.iteration:
-        region = record.region.query
     url = build_required_actions_url(
         base_url,
         dag_id=record.dag_id,
         run_id=record.run_id,
         task_id=record.task_id,
         map_index=record.map_index,
-        region=region,
+        region=record.region.query if record.region and record.iteration else None,
     )
     return url if is_absolute else url.removeprefix(base_url)
 

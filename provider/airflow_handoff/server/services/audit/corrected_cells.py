@@ -12,7 +12,7 @@ from airflow_handoff._schema import entries
 from airflow_handoff._schema.entries import ChangedValue
 from airflow_handoff._store.audit_log import LogEntry
 from airflow_handoff.hitl import PATCH_FIELDS
-from airflow_handoff.hitl.fields import FieldType, resolve_schema_type
+from airflow_handoff.hitl.fields import resolve_schema_type
 from airflow_handoff.hitl.fields.containers import Record
 from airflow_handoff.hitl.masking import mask_correction
 from airflow_handoff.hitl.presentation.text import humanize_name, reveal_invisible
@@ -94,7 +94,12 @@ def read_corrections(entry: LogEntry[entries.Answer]) -> Iterator[Correction]:
         cells = list(group)
         label = _build_row_label(field, row, row_label)
         row_correction = Correction("changed", field, row, by=entry.owner, label=label, row_label=row_label)
-        column_types = {cell.column or "": _infer_cell_type(cell) for cell in cells}
+        column_types = {
+            cell.column or "": resolve_schema_type(
+                {"type": "string", "format": cell.format} if cell.format else {}
+            )
+            for cell in cells
+        }
         row_type = Record({}, members=column_types)
         match action:
             case "excluded":
@@ -136,12 +141,6 @@ def _build_row_label(field: str, row: int | str | None, row_label: str | None) -
         return humanize_name(field)
     row_name = row_label or f"row {row}"
     return f"{humanize_name(field)}, {row_name}"
-
-
-def _infer_cell_type(cell: ChangedValue) -> FieldType:
-    if not cell.format:
-        return resolve_schema_type({})
-    return resolve_schema_type({"type": "string", "format": cell.format})
 
 
 def _to_changed_value(correction: Correction) -> ChangedValue:

@@ -29,7 +29,6 @@ if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
 
 ANSWER = keys.Event.ANSWER
-_OUTCOME = keys.Event.OUTCOME
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND = timedelta(microseconds=1)
 _NO_ANSWER = entries.Answer()
@@ -247,7 +246,7 @@ def filter_visible_entries(
         entry
         for entry in log_entries
         if entry.dag_id in audited_dags
-        or (entry.dag_id in restricted_dags and entry.owner == username and entry.event != _OUTCOME)
+        or (entry.dag_id in restricted_dags and entry.owner == username and entry.event != keys.Event.OUTCOME)
     ]
 
 

@@ -252,9 +252,7 @@ def _build_outcome_snapshot(
     shown_result, attachments = _get_result_and_attachments(request.state)
     if outcome.get("attachments"):
         attachments = [File(**attachment) for attachment in outcome["attachments"]]
-    corrected_result = None
-    if outcome.get("result"):
-        corrected_result = ShownResult.model_validate(outcome["result"])
+    corrected_result = ShownResult.model_validate(outcome["result"]) if outcome.get("result") else None
     if "subject" in outcome:  # approve_if creates no HITL row.
         question = Question(subject=outcome["subject"], options=())
     elif request.state is None and (answer_snapshot := _read_deciding_snapshot(record, details)):
@@ -360,9 +358,7 @@ def _add_context(
         run_type=record.run_type,
     )
     details.iteration = record.iteration
-    details.dag_version = None
-    if record.dag_version_id:
-        details.dag_version = dags.read_version_number(record.dag_version_id)
+    details.dag_version = dags.read_version_number(record.dag_version_id) if record.dag_version_id else None
     details.bundle_version = record.bundle_version
     is_answer = isinstance(details, entries.Answer)
     if record.try_number > 1 and not is_answer:

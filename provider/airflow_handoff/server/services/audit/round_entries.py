@@ -28,9 +28,7 @@ def read_starting_entry(task_key: TaskKey, state: RequestState) -> entries.Answe
 def has_requested_changes(record: RequestRecord) -> bool:
     """Return whether the last answer to a task has asked for a new draft. Blocks on the database."""
     answers = reading.read_entries_by_kind(record.task_key, entries.Answer, limit=5_000)
-    if not answers:
-        return False
-    return answers[-1].details.requests_changes
+    return bool(answers) and answers[-1].details.requests_changes
 
 
 def find_revised_rejections(log_entries: Sequence[AnyLogEntry]) -> set[int]:

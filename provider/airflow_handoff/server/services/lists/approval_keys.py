@@ -33,16 +33,12 @@ def _read_cached_keys(dag_id: str, dag_version_id: str, _period: float) -> Mappi
 
 def _read_keys(dag_id: str, dag_version_id: str | None) -> Mapping[str, str]:
     with suppress_errors_without_approvals(dag_id):
-        return _extract_approval_keys(dags.read_serialized_tasks(dag_id, dag_version_id))
+        return {
+            task_id: read_task_rules(task).approval_key or task_id
+            for task_id, task in dags.read_serialized_tasks(dag_id, dag_version_id).items()
+            if graph.is_request(task)
+        }
     return {}
-
-
-def _extract_approval_keys(tasks: Mapping[str, dict[str, Any]]) -> Mapping[str, str]:
-    keys_by_task = {}
-    for task_id, task in tasks.items():
-        if graph.is_request(task):
-            keys_by_task[task_id] = read_task_rules(task).approval_key or task_id
-    return keys_by_task
 
 
 def read_task_rules(task: Mapping[str, Any]) -> TaskRules:

@@ -180,9 +180,7 @@ def render_pending_page(user: BaseUser, query: PendingQuery) -> bytes:
     )
     viewer = ListViewer(user)
     viewer.assume_permission(answerable_dags)
-    next_cursor = None
-    if len(dags_by_attempt) == query.limit:
-        next_cursor = list(dags_by_attempt)[-1]
+    next_cursor = list(dags_by_attempt)[-1] if len(dags_by_attempt) == query.limit else None
     return _serialize_page(
         map(StoredRequest.from_record_ignoring_errors, request_records), user, viewer, next_cursor
     )
@@ -415,12 +413,6 @@ def _build_facts(state: RequestState, access: Access, lookups: _Lookups) -> Hand
     vote_progress = compute_progress(state, now, secret_fields=())  # The API serves the real form values.
     suspended_at = access.request.record.updated_at
     unknown_assignees = lookups.find_unknown_users(assignees)
-    answerable_at = None
-    if suspended_at is not None:
-        answerable_at = suspended_at + lookups.resume_delay
-    table = None
-    if state.table:
-        table = TableFacts.model_validate(state.table, from_attributes=True)
     return HandoffFacts(
         approval_key=state.approval_key,
         kind=state.kind,
@@ -428,7 +420,7 @@ def _build_facts(state: RequestState, access: Access, lookups: _Lookups) -> Hand
         level=state.level,
         asked_at=state.asked_at,
         expires_at=state.deadline,
-        answerable_at=answerable_at,
+        answerable_at=suspended_at + lookups.resume_delay if suspended_at else None,
         mine=access.denial is None,
         assigned=_to_api_users(assignees),
         waiting_for=_to_api_users(access.request.list_awaited_users(now)),
@@ -458,7 +450,7 @@ def _build_facts(state: RequestState, access: Access, lookups: _Lookups) -> Hand
             for refusal in state.refused
         ],
         files=[*state.files, *access.request.list_uploads()],
-        table=table,
+        table=TableFacts.model_validate(state.table, from_attributes=True) if state.table else None,
     )
 
 

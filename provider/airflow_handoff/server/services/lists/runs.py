@@ -94,9 +94,7 @@ def _find_requests_by_key(run: records.RunRecord, key: str) -> list[StoredReques
     """Return at least one request. If several tasks share a key, the task ID selects one."""
     run_requests = read_run_requests(run)
     by_key = [run_request.request for run_request in run_requests if run_request.key == key]
-    by_task = [
-        run_request.request for run_request in run_requests if run_request.request.record.task_id == key
-    ]
+    by_task = [request for request, _, _ in run_requests if request.record.task_id == key]
     if by_key or by_task:
         return by_key or by_task
     if key in approval_keys.read_approval_keys(run.dag_id, None).values():

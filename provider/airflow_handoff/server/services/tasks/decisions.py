@@ -174,26 +174,13 @@ def _read_records(
         # A plain approval means the same in every version, as long as its item and its mapped tasks do.
         has_choice = records.routing is not None or records.state == "skipped"
         if has_choice or (task_id in edited_ids and records.state == "success"):
-            records = _add_choice_version(versions, task_id, ending, records)
-        if index == literal_index:
-            records = _add_question_version(versions, task_id, ending, records)
+            made_in = versions.find_other_version(task_id, ending, records.followed or frozenset())
+            records = replace(records, made_in=made_in) if made_in else records
+        is_literal_success = index == literal_index and records.state == "success"
+        if is_literal_success and versions.graph.nodes[task_id].kind == "decision":
+            records = replace(records, asked_in=versions.find_starting_version(task_id, ending))
         by_task.setdefault(task_id, {})[index] = records
     return by_task
-
-
-def _add_choice_version(
-    versions: RunVersions, task_id: str, ending: starts.Ending, records: TaskRecords
-) -> TaskRecords:
-    made_in = versions.find_other_version(task_id, ending, records.followed or frozenset())
-    return replace(records, made_in=made_in) if made_in else records
-
-
-def _add_question_version(
-    versions: RunVersions, task_id: str, ending: starts.Ending, records: TaskRecords
-) -> TaskRecords:
-    if versions.graph.nodes[task_id].kind != "decision" or records.state != "success":
-        return records
-    return replace(records, asked_in=versions.find_starting_version(task_id, ending))
 
 
 def read_recorded_items(

@@ -70,9 +70,7 @@ def find_newer_request(
 def build_superseded_reply(record: RequestRecord, approval_key: str) -> dict[str, str | None]:
     """Return the newer run that was approved, if any."""
     newer_request = find_newer_request(record, approval_key)
-    if newer_request and newer_request.approved:
-        return {"run_id": newer_request.record.run_id}
-    return {"run_id": None}
+    return {"run_id": newer_request.record.run_id if newer_request and newer_request.approved else None}
 
 
 def resume_older_requests(record: RequestRecord, approval_key: str) -> None:

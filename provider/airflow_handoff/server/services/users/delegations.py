@@ -277,10 +277,8 @@ def _update_delegations(
     names = {name for grant in affected for name in grant.delegator_names}
     # A running task may have read the Variable just before the change, so let it suspend first.
     changed_at = datetime.now(UTC)
-    while True:
-        running_records = answers.iter_pending_requests(names, running=True)
-        if not any(_is_suspending(record, changed_at) for record in running_records):
-            break
+    list_running = functools.partial(answers.iter_pending_requests, names, running=True)
+    while any(_is_suspending(record, changed_at) for record in list_running()):
         time.sleep(POLL_SECONDS)
     active_delegations = list_delegations()
     updated_records = []
