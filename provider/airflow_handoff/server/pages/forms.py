@@ -23,11 +23,10 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.limits import MAX_BODY_BYTES
 from airflow_handoff.server.pages.request.controls import normalize_newlines
 from airflow_handoff.server.services import signing
+from airflow_handoff.server.services.users.identity import AnyUser
 
 if TYPE_CHECKING:
-    from airflow_handoff._store.airflow_types import BaseUser
     from airflow_handoff._store.records import RequestRecord
-    from airflow_handoff.server.services.users.identity import SignedUser
 
 log = logging.getLogger(__name__)
 
@@ -106,7 +105,7 @@ def _build_form_data(fields: list[tuple[str, str]]) -> FormData:
 
 
 def build_notice_query(
-    user: BaseUser | SignedUser,
+    user: AnyUser,
     title: str,
     text: str = "",
     forget: str = "",
@@ -126,7 +125,7 @@ def build_notice_query(
     return f"sent={encrypted_notice}"
 
 
-def read_notice(parameter: str, user: BaseUser | SignedUser) -> dict[str, Any] | None:
+def read_notice(parameter: str, user: AnyUser) -> dict[str, Any] | None:
     """Return the confirmation created by :func:`build_notice_query`, if it is valid for this user."""
     fields = decrypt_value(parameter, f"notice:{user.get_id()}")
     if not fields:

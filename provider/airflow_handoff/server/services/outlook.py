@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Collection, Mapping
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema.formats import FormatTooNew
@@ -18,11 +18,7 @@ from airflow_handoff.hitl.presentation.text import humanize_id
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.tasks import graphs
 from airflow_handoff.server.services.tasks.starts import find_denial_after_edit, may_be_edited
-from airflow_handoff.server.services.users.identity import resolve_account
-
-if TYPE_CHECKING:
-    from airflow_handoff._store.airflow_types import BaseUser
-    from airflow_handoff.server.services.users.identity import SignedUser
+from airflow_handoff.server.services.users.identity import AnyUser, resolve_account
 
 
 class EditProblem(NamedTuple):
@@ -56,7 +52,7 @@ class Prediction(NamedTuple):
 class Outlook:
     """The lookups that the parts of one request page share."""
 
-    def __init__(self, request: StoredRequest, reader: BaseUser | SignedUser) -> None:
+    def __init__(self, request: StoredRequest, reader: AnyUser) -> None:
         self._request = request
         self._reader = reader
 

@@ -7,7 +7,6 @@ import io
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
 from weakref import WeakValueDictionary
 
 from starlette.concurrency import run_in_threadpool
@@ -26,10 +25,7 @@ from airflow_handoff.server.services.answers.answer import AnswerService
 from airflow_handoff.server.services.answers.validation import Submission, require_pending
 from airflow_handoff.server.services.request import StoredRequest, is_handled_by_handoff
 from airflow_handoff.server.services.users.access import Access, Viewer
-
-if TYPE_CHECKING:
-    from airflow_handoff._store.airflow_types import BaseUser
-    from airflow_handoff.server.services.users.identity import SignedUser
+from airflow_handoff.server.services.users.identity import AnyUser
 
 #: The files that one user can have uploaded to a request without sending them in an answer.
 MAX_UNUSED_UPLOADS = 20
@@ -50,7 +46,7 @@ class _Turns:
 _turns_by_user = WeakValueDictionary[str, _Turns]()
 
 
-def authorize_upload(user: BaseUser | SignedUser, task_key: TaskKey) -> Access:
+def authorize_upload(user: AnyUser, task_key: TaskKey) -> Access:
     """Raise an :class:`ApiError` unless the user may answer the request now. Blocks on the database."""
     viewer = Viewer(user)
     if denial := viewer.find_dag_denial(task_key.dag_id):
@@ -68,7 +64,7 @@ def authorize_upload(user: BaseUser | SignedUser, task_key: TaskKey) -> Access:
 
 
 async def receive_upload(
-    user: BaseUser | SignedUser,
+    user: AnyUser,
     task_key: TaskKey,
     field_name: str,
     name: str,
@@ -104,7 +100,7 @@ async def receive_upload(
 
 
 async def receive_raw_upload(
-    request: Request, user: BaseUser | SignedUser, task_key: TaskKey, field_name: str, name: str
+    request: Request, user: AnyUser, task_key: TaskKey, field_name: str, name: str
 ) -> Upload:
     """Like :func:`receive_upload`, for an HTTP request whose body is the file."""
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.request_uploads import list_result_uploads
@@ -13,15 +13,10 @@ from airflow_handoff.server.pages.request import attachments
 from airflow_handoff.server.pages.request.controls import FileControl
 from airflow_handoff.server.services.answers import own_uploads
 from airflow_handoff.server.services.request import StoredRequest
-
-if TYPE_CHECKING:
-    from airflow_handoff._store.airflow_types import BaseUser
-    from airflow_handoff.server.services.users.identity import SignedUser
+from airflow_handoff.server.services.users.identity import AnyUser
 
 
-def build_content(
-    page: dict[str, Any], user: BaseUser | SignedUser, error: ApiError | None
-) -> dict[str, Any]:
+def build_content(page: dict[str, Any], user: AnyUser, error: ApiError | None) -> dict[str, Any]:
     """Show the files in the user's form in place of those that they replace, and what keeps them unread."""
     request: StoredRequest = page["request"]
     controls = [control for control in page["form"].walk() if isinstance(control, FileControl)]

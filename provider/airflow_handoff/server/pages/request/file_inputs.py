@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 from urllib.parse import unquote
 
 from starlette.concurrency import run_in_threadpool
@@ -27,13 +26,10 @@ from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.unsent.form_input import build_displayed_form
 from airflow_handoff.server.services import uploads
 from airflow_handoff.server.services.answers.validation import build_outdated_error
-
-if TYPE_CHECKING:
-    from airflow_handoff._store.airflow_types import BaseUser
-    from airflow_handoff.server.services.users.identity import SignedUser
+from airflow_handoff.server.services.users.identity import AnyUser
 
 
-def allow_files(request: Request, user: BaseUser | SignedUser, task_key: TaskKey) -> None:
+def allow_files(request: Request, user: AnyUser, task_key: TaskKey) -> None:
     """Raise the limit for the body if the user may upload a file. Blocks on the database."""
     try:
         access = uploads.authorize_upload(user, task_key)
@@ -51,7 +47,7 @@ def explain_denial(request: Request, error: ApiError) -> None:
 
 
 async def store_files(
-    user: BaseUser | SignedUser,
+    user: AnyUser,
     task_key: TaskKey,
     form_data: forms.FormData,
     files: Mapping[str, UploadFile],
@@ -86,7 +82,7 @@ async def store_files(
 
 
 async def _store_file(
-    user: BaseUser | SignedUser, task_key: TaskKey, field_name: str, file: UploadFile, *, is_answering: bool
+    user: AnyUser, task_key: TaskKey, field_name: str, file: UploadFile, *, is_answering: bool
 ) -> Upload:
     async def read_content(kind: FileType) -> bytes:
         return await file.read(kind.max_bytes + 1)

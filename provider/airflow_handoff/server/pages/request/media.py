@@ -5,7 +5,6 @@ from __future__ import annotations
 import codecs
 import re
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 from starlette.responses import Response
 
@@ -15,10 +14,7 @@ from airflow_handoff.server.pages.request import content
 from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.answers import own_uploads
 from airflow_handoff.server.services.request import StoredRequest
-
-if TYPE_CHECKING:
-    from airflow_handoff._store.airflow_types import BaseUser
-    from airflow_handoff.server.services.users.identity import SignedUser
+from airflow_handoff.server.services.users.identity import AnyUser
 
 PDF = "application/pdf"
 #: The first bytes of each type. Never add one that can run scripts in Airflow's origin, such as SVG.
@@ -72,7 +68,7 @@ def _is_pdf_with_leading_bytes(data: bytes, name: str) -> bool:
 
 
 def serve_attachment(
-    request: StoredRequest, sha256: str, request_headers: Mapping[str, str], user: BaseUser | SignedUser
+    request: StoredRequest, sha256: str, request_headers: Mapping[str, str], user: AnyUser
 ) -> Response:
     """Return an attachment for display, or as a download if it has another type.
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from airflow_handoff._store import records
 from airflow_handoff._utils.text import shorten_text
@@ -21,12 +21,7 @@ from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.descriptions import read_description
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.users.display_names import DisplayNames
-from airflow_handoff.server.services.users.identity import to_respondent
-
-if TYPE_CHECKING:
-    from airflow_handoff._store.airflow_types import BaseUser
-    from airflow_handoff.server.services.users.identity import SignedUser
-
+from airflow_handoff.server.services.users.identity import AnyUser, to_respondent
 
 SAVED = "Answer saved."
 _DONE = "Nothing more is needed from you."
@@ -51,7 +46,7 @@ def needs_validation(request: StoredRequest, options: Sequence[str]) -> bool:
     return state is not None and bool(state.question.form) and not rejects
 
 
-def has_latest_answer(request: StoredRequest, user: BaseUser | SignedUser) -> bool:
+def has_latest_answer(request: StoredRequest, user: AnyUser) -> bool:
     """Return whether the answer in the HITL row is the user's."""
     row = request.record.row
     return bool(
@@ -59,7 +54,7 @@ def has_latest_answer(request: StoredRequest, user: BaseUser | SignedUser) -> bo
     )
 
 
-def has_answered(request: StoredRequest, user: BaseUser | SignedUser) -> bool:
+def has_answered(request: StoredRequest, user: AnyUser) -> bool:
     """Return whether the user has a vote or has sent the latest answer."""
     vote = request.state.find_vote(to_respondent(user)) if request.state else None
     return vote is not None or has_latest_answer(request, user)
@@ -77,7 +72,7 @@ def describe_released_rows(review: TableReview, patch: Patch, formats: Formats) 
     return text
 
 
-def is_being_checked(request: StoredRequest, user: BaseUser | SignedUser) -> bool:
+def is_being_checked(request: StoredRequest, user: AnyUser) -> bool:
     """Return whether the task may still refuse the values of the user's answer."""
     row = request.record.row
     is_unprocessed = request.status not in (RequestStatus.OVER, RequestStatus.NOT_ASKED)
@@ -100,7 +95,7 @@ def _describe_action(request: StoredRequest, options: Sequence[str], *, is_final
 
 
 def _describe_remainder(
-    request: StoredRequest, description: Description, user: BaseUser | SignedUser, names: DisplayNames
+    request: StoredRequest, description: Description, user: AnyUser, names: DisplayNames
 ) -> str:
     """State whether the user is done."""
     status = description.describe_waiting(names.format_name)
@@ -115,7 +110,7 @@ def _describe_remainder(
 def build_receipt(
     request: StoredRequest,
     description: Description,
-    user: BaseUser | SignedUser,
+    user: AnyUser,
     names: DisplayNames,
     rows: str = "",
 ) -> Notice | None:

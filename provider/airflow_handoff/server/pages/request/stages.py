@@ -28,11 +28,10 @@ from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.tasks import graphs
 from airflow_handoff.server.services.tasks.decisions import read_recorded_items
 from airflow_handoff.server.services.users.display_names import DisplayNames
-from airflow_handoff.server.services.users.identity import find_account, resolve_account
+from airflow_handoff.server.services.users.identity import AnyUser, find_account, resolve_account
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
-    from airflow_handoff.server.services.users.identity import SignedUser
 
 #: Only the latest stages are shown, because a mapped task can have thousands.
 MAX_STAGES = 5
@@ -86,7 +85,7 @@ class _EarlierRequests(NamedTuple):
 
 
 def read_earlier_stages(
-    request: StoredRequest, user: BaseUser | SignedUser, formats: Formats, asked_at: datetime | None = None
+    request: StoredRequest, user: AnyUser, formats: Formats, asked_at: datetime | None = None
 ) -> Stages:
     """Return the requests that finished before this one was asked.
 
@@ -113,7 +112,7 @@ def has_earlier_values(request: StoredRequest, user: BaseUser) -> bool:
 
 
 def _find_earlier_requests(
-    record: RequestRecord, user: BaseUser | SignedUser, asked_at: datetime | None
+    record: RequestRecord, user: AnyUser, asked_at: datetime | None
 ) -> _EarlierRequests:
     if asked_at is None and record.row:
         asked_at = record.row.created_at

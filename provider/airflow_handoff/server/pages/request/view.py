@@ -71,7 +71,7 @@ from airflow_handoff.server.services.users import reassignments
 from airflow_handoff.server.services.users.access import Viewer
 from airflow_handoff.server.services.users.availability import Availability
 from airflow_handoff.server.services.users.display_names import DisplayNames
-from airflow_handoff.server.services.users.identity import SignedUser, to_respondent
+from airflow_handoff.server.services.users.identity import AnyUser, SignedUser, to_respondent
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
@@ -85,7 +85,7 @@ _DENIAL_CODES = ("not_assigned", "person", "excluded", "voted")
 
 def build_page(
     request: StoredRequest,
-    user: BaseUser | SignedUser,
+    user: AnyUser,
     formats: Formats,
     *,
     allowed_options: Sequence[str] | None = None,
@@ -260,7 +260,7 @@ def build_outcome_page(
     return page | {"comment": comment, "comment_need": _describe_comment_rule(request)}
 
 
-def _apply_visible_vote(request: StoredRequest, user: BaseUser | SignedUser) -> StoredRequest:
+def _apply_visible_vote(request: StoredRequest, user: AnyUser) -> StoredRequest:
     """Count a waiting vote. A voter must not be told that their correction counts before it is checked."""
     decision = request.vote_being_counted
     if isinstance(decision, Counted):
@@ -272,7 +272,7 @@ def _apply_visible_vote(request: StoredRequest, user: BaseUser | SignedUser) -> 
 
 def _build_error_feedback(
     page: dict[str, Any],
-    user: BaseUser | SignedUser,
+    user: AnyUser,
     form_data: forms.FormData | None,
     error: ApiError | None,
     *,
@@ -327,9 +327,7 @@ def _build_error_notice(
     return Notice("bad", _NOT_SAVED, reason)
 
 
-def _restore_refused_answer(
-    request: StoredRequest, user: BaseUser | SignedUser, user_input: FormInput
-) -> dict[str, Any]:
+def _restore_refused_answer(request: StoredRequest, user: AnyUser, user_input: FormInput) -> dict[str, Any]:
     """Show why the task refused the user's last answer, and restore the input from the audit log."""
     state = request.state
     approver = to_respondent(user, request.question.assigned_users)
@@ -363,7 +361,7 @@ def _restore_refused_answer(
 
 def _build_pending_content(
     request: StoredRequest,
-    user: BaseUser | SignedUser,
+    user: AnyUser,
     allowed_options: Sequence[str] | None,
     names: DisplayNames,
 ) -> dict[str, Any]:
@@ -430,7 +428,7 @@ def _describe_deadline_effect(request: StoredRequest, description: Description) 
 
 def _build_input_content(
     page: dict[str, Any],
-    user: BaseUser | SignedUser,
+    user: AnyUser,
     formats: Formats,
     form_data: forms.FormData | None,
     error: ApiError | None,

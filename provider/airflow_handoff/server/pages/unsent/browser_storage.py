@@ -6,17 +6,13 @@ It has only row keys and what the user has entered. The digest tells which value
 from __future__ import annotations
 
 import hashlib
-from typing import TYPE_CHECKING
 
 from pydantic import BaseModel, ConfigDict, ValidationError
 
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.question import find_json_problems
 from airflow_handoff.server.errors import ApiError
-
-if TYPE_CHECKING:
-    from airflow_handoff._store.airflow_types import BaseUser
-    from airflow_handoff.server.services.users.identity import SignedUser
+from airflow_handoff.server.services.users.identity import AnyUser
 
 
 class BrowserDraft(BaseModel):
@@ -83,7 +79,7 @@ def build_key_prefix(record: RequestRecord) -> str:
     return f"handoff-draft:{_hash_parts(parts)}:"
 
 
-def build_storage_key(record: RequestRecord, user: BaseUser | SignedUser) -> str:
+def build_storage_key(record: RequestRecord, user: AnyUser) -> str:
     """Return the storage key for one user, who may be logged in or have a signed link."""
     parts = [str(user.get_id()), record.dag_id, record.run_id, record.task_id, record.map_index]
     return build_key_prefix(record) + _hash_parts(parts)

@@ -8,7 +8,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import Formats
@@ -39,10 +39,7 @@ from airflow_handoff.server.services.answers.validation import (
     require_answerable,
 )
 from airflow_handoff.server.services.request import StoredRequest
-
-if TYPE_CHECKING:
-    from airflow_handoff._store.airflow_types import BaseUser
-    from airflow_handoff.server.services.users.identity import SignedUser
+from airflow_handoff.server.services.users.identity import AnyUser
 
 
 class ConfirmationRequired(ApiError):
@@ -359,7 +356,7 @@ def _find_displayed_question(request: StoredRequest, form_data: forms.FormData) 
 
 
 def build_submission(
-    user: BaseUser | SignedUser, form_data: forms.FormData, request: StoredRequest, channel: str
+    user: AnyUser, form_data: forms.FormData, request: StoredRequest, channel: str
 ) -> Submission:
     """Convert a form to an answer to the question that the user saw.
 

@@ -15,7 +15,7 @@ import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from starlette.concurrency import run_in_threadpool
 
@@ -48,10 +48,7 @@ from airflow_handoff.server.services.answers.validation import (
 )
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.users.access import Viewer
-from airflow_handoff.server.services.users.identity import SignedUser
-
-if TYPE_CHECKING:
-    from airflow_handoff._store.airflow_types import BaseUser
+from airflow_handoff.server.services.users.identity import AnyUser, SignedUser
 
 log = logging.getLogger(__name__)
 
@@ -345,7 +342,7 @@ class AnswerService:
                     await run_in_threadpool(telemetry.record_answer_error, request, error.code)
             raise
 
-    async def _rerun_resolver(self, request: StoredRequest, user: BaseUser | SignedUser) -> bool:
+    async def _rerun_resolver(self, request: StoredRequest, user: AnyUser) -> bool:
         """Resume the task to run its resolver again, and return whether it was resumed.
 
         A resolver is Dag code, so it must never run in the API server.

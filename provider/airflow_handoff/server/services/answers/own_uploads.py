@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from airflow_handoff._schema import entries
 from airflow_handoff._store import attempts, audit_log
@@ -15,10 +15,7 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.audit import reading, snapshots, submitted_values
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users.access import Access, Viewer
-
-if TYPE_CHECKING:
-    from airflow_handoff._store.airflow_types import BaseUser
-    from airflow_handoff.server.services.users.identity import SignedUser
+from airflow_handoff.server.services.users.identity import AnyUser
 
 _MAX_ENTRIES = 5_000
 
@@ -35,7 +32,7 @@ def read_own_uploads(access: Access) -> set[Upload]:
     return set(find_uploads([dict(details.file) for details in _read_own_entries(access, entries.Uploaded)]))
 
 
-def read_openable_uploads(request: StoredRequest, user: BaseUser | SignedUser) -> set[Upload]:
+def read_openable_uploads(request: StoredRequest, user: AnyUser) -> set[Upload]:
     """Return what the user has uploaded, for as long as they may answer."""
     if not request.is_pending:
         return set()

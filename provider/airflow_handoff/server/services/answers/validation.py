@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from itertools import islice
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries, keys
@@ -38,10 +38,7 @@ from airflow_handoff.server.services.answers.shown_question import ShownQuestion
 from airflow_handoff.server.services.audit import reading
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.users.access import Access, Denial, Viewer
-from airflow_handoff.server.services.users.identity import SignedUser, to_respondent
-
-if TYPE_CHECKING:
-    from airflow_handoff._store.airflow_types import BaseUser
+from airflow_handoff.server.services.users.identity import AnyUser, SignedUser, to_respondent
 
 #: The HTTP status for each validation failure.
 _HTTP_STATUS_BY_CAUSE = {"answer": 400, "voted": 409, "excluded": 403, "not_assigned": 403, "person": 403}
@@ -60,7 +57,7 @@ class Submission:
     :param arrived_at: When it reached the API server. This is compared with the deadline.
     """
 
-    user: BaseUser | SignedUser
+    user: AnyUser
     chosen_options: tuple[str, ...]
     params_input: Mapping[str, Any]
     channel: str

@@ -6,7 +6,6 @@ import functools
 from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
 
 from airflow_handoff._airflow import accounts, apiserver
 from airflow_handoff.hitl.approvers import Ineligible, evaluate_eligibility, list_assignees_and_delegates
@@ -15,7 +14,7 @@ from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import list_closed_options
 from airflow_handoff.hitl.votes import release_early_vote
 from airflow_handoff.server.services.request import StoredRequest
-from airflow_handoff.server.services.users.identity import SignedUser, resolve_account, to_respondent
+from airflow_handoff.server.services.users.identity import AnyUser, SignedUser, resolve_account, to_respondent
 from airflow_handoff.server.services.users.respondents import (
     Delegations,
     find_link_denial,
@@ -23,9 +22,6 @@ from airflow_handoff.server.services.users.respondents import (
     read_delegations,
     refresh_delegations_and_requester,
 )
-
-if TYPE_CHECKING:
-    from airflow_handoff._store.airflow_types import BaseUser
 
 
 @dataclass(frozen=True)
@@ -86,7 +82,7 @@ class Viewer:
 
     _identifies_requesters = True
 
-    def __init__(self, user: BaseUser | SignedUser) -> None:
+    def __init__(self, user: AnyUser) -> None:
         self.user = user
         self._dag_denials: dict[str, Denial | None] = {}
         self._assignment_cache: dict[tuple[Respondent, ...], tuple[Respondent, bool]] = {}

@@ -4,16 +4,12 @@ from __future__ import annotations
 
 import unicodedata
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING
 
 from airflow_handoff._airflow import accounts
 from airflow_handoff._airflow.accounts import Account
 from airflow_handoff.hitl.presentation.checklist import YOU
 from airflow_handoff.hitl.presentation.text import reveal_invisible
-
-if TYPE_CHECKING:
-    from airflow_handoff._store.airflow_types import BaseUser
-    from airflow_handoff.server.services.users.identity import SignedUser
+from airflow_handoff.server.services.users.identity import AnyUser
 
 #: Many of their letters look like Latin ones.
 _LOOKALIKE_SCRIPTS = ("CYRILLIC", "GREEK")
@@ -27,7 +23,7 @@ class DisplayNames(dict[str, str]):
     :param viewer: The logged-in user, who is called "you".
     """
 
-    def __init__(self, viewer: BaseUser | SignedUser | None = None) -> None:
+    def __init__(self, viewer: AnyUser | None = None) -> None:
         self.viewer_name = str(viewer.get_name()) if viewer else None
 
     def __missing__(self, name: str) -> str:

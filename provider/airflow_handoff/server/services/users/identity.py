@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple, TypeAlias
 
 from airflow_handoff._airflow import accounts
 from airflow_handoff._airflow.accounts import Account
@@ -51,7 +51,11 @@ class SignedUser:
         return self.respondent.name
 
 
-def to_respondent(user: BaseUser | SignedUser, assignees: Iterable[Respondent] = ()) -> Respondent:
+#: A logged-in user, or one who is identified by a signature.
+AnyUser: TypeAlias = "BaseUser | SignedUser"
+
+
+def to_respondent(user: AnyUser, assignees: Iterable[Respondent] = ()) -> Respondent:
     """Return *user* with their account ID, under the name by which *assignees* refer to them.
 
     That is the username, unless they are listed in another case or only by email address. Tasks cannot look
@@ -83,7 +87,7 @@ def normalize_username(name: str) -> str:
     return name
 
 
-def require_session(user: BaseUser | SignedUser) -> None:
+def require_session(user: AnyUser) -> None:
     """Raise 401 if the user's session has expired. Call this before omitting anything from a response.
 
     The Keycloak auth manager then denies every permission, so an empty result would look complete.
@@ -106,7 +110,7 @@ def find_account(user: Respondent) -> BaseUser | None:
     return account
 
 
-def resolve_account(user: BaseUser | SignedUser) -> BaseUser | None:
+def resolve_account(user: AnyUser) -> BaseUser | None:
     """Return the auth manager's user behind a login or a link, if there is one."""
     if not isinstance(user, SignedUser):
         return user
@@ -128,7 +132,7 @@ class Requester(NamedTuple):
         """Whether any user could be the requester."""
         return self.is_user and not self.candidates and accounts.has_user_directory()
 
-    def could_be_user(self, user: BaseUser | SignedUser) -> bool:
+    def could_be_user(self, user: AnyUser) -> bool:
         """Return whether *user* is one of the candidates."""
         return any(
             to_respondent(user).is_same_as(list_aliases(candidate)[0]) for candidate in self.candidates

@@ -19,7 +19,7 @@ from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users import first_logins, identity
-from airflow_handoff.server.services.users.identity import SignedUser, resolve_account, to_respondent
+from airflow_handoff.server.services.users.identity import AnyUser, SignedUser, resolve_account, to_respondent
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
@@ -69,7 +69,7 @@ def _was_sent_to_earlier_account(account: BaseUser, claim: LinkClaim) -> bool:
     return bool(first_logins.record_accounts_and_find_stale_references([(name, claim.created_at)]))
 
 
-def matches_assignees(user: BaseUser | SignedUser, assignees: Iterable[Respondent]) -> bool:
+def matches_assignees(user: AnyUser, assignees: Iterable[Respondent]) -> bool:
     """Ask the auth manager whether *user* may answer a request assigned to *assignees*.
 
     This does not check the permission on the Dag; see :func:`airflow_handoff._airflow.apiserver.may_access`.
@@ -111,7 +111,7 @@ def describe_unknown_user(user: Respondent) -> str:
 
 def refresh_delegations_and_requester(
     request: StoredRequest,
-    user: BaseUser | SignedUser,
+    user: AnyUser,
     delegations: Delegations | None = None,
     *,
     identifies_requester: bool = True,
@@ -162,9 +162,7 @@ def drop_delegations_of_deleted_accounts(delegations: Delegations) -> Delegation
     return tuple(grant for grant in delegations if stale_references.isdisjoint(references.get(grant, ())))
 
 
-def _iter_additional_exclusions(
-    request: StoredRequest, rules: Rules, user: BaseUser | SignedUser
-) -> Iterator[Excluded]:
+def _iter_additional_exclusions(request: StoredRequest, rules: Rules, user: AnyUser) -> Iterator[Excluded]:
     """Exclude the requester if the task knew only their name, and *user* if they could be excluded."""
     approver = to_respondent(user)
     is_user = False
@@ -210,7 +208,7 @@ def _is_distinguishable(user: Respondent, excluded_users: Sequence[Respondent], 
     return True
 
 
-def extend_exclusions_to_account(user: BaseUser | SignedUser, state: RequestState) -> RequestState:
+def extend_exclusions_to_account(user: AnyUser, state: RequestState) -> RequestState:
     """Extend an exclusion under any of *user*'s names to their account ID."""
     if state.policy is None or not state.policy.excluded or (account := resolve_account(user)) is None:
         return state
