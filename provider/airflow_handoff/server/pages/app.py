@@ -28,7 +28,6 @@ from airflow_handoff.server.errors import ApiError, register_database_error_hand
 from airflow_handoff.server.pages import failures, forms, link, out_of_office, progress, users
 from airflow_handoff.server.pages.html import (
     SecurityHeaders,
-    build_file_url,
     build_page_query,
     build_page_url,
     get_base_path,
@@ -108,7 +107,7 @@ def _render_request_page(
     csrf_token = forms.create_csrf_token(f"user:{user.get_id()}")
     action = join_query(build_page_url(request, stored_request.record), position)
     formats = read_browser_formats(request)
-    content["file_url"] = build_file_url(request, stored_request.record)
+    content["file_url"] = f"{get_base_path(request)}/file?{build_page_query(stored_request.record)}"
     page = view.build_page(
         stored_request, user, formats, action=action, mark=csrf_token, navigation=navigation, **content
     )

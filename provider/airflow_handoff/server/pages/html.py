@@ -73,11 +73,6 @@ def build_page_url(request: Request, record: RequestRecord) -> str:
     return f"{get_base_path(request)}/answer?{build_page_query(record)}"
 
 
-def build_file_url(request: Request, record: RequestRecord) -> str:
-    """Return the path of a request's attachments, to which a page adds ``sha256``."""
-    return f"{get_base_path(request)}/file?{build_page_query(record)}"
-
-
 def build_page_query(record: RequestRecord) -> str:
     """Return the query string that identifies a request."""
     return build_request_query(

@@ -213,15 +213,14 @@ def _check_later_tasks(outlook: Outlook) -> Hold | None:
     if blocked is None:
         return None
     detail = f"Whatever the answer, {_name_tasks(blocked.tasks)} will not run, because "
+    remedy = "The Dag's owner can clear those tasks."
     if blocked.failed:
         detail += f"{_name_tasks(blocked.failed)} failed."
         remedy = "The Dag's owner can fix the failure, and clear what failed with its downstream tasks."
     elif blocked.suspects:
         detail += "an earlier task failed."
-        remedy = "The Dag's owner can clear those tasks."
     else:
         detail += "the run has already skipped that work."
-        remedy = "The Dag's owner can clear those tasks."
     remedy += " An answer is still accepted, and stands unless this task is cleared too."
     step_names = outlook.prediction.step_names
     steps = abbreviate_names([f"“{step_names.get(name, name)}”" for name in blocked.tasks], _MAX_NAMED_TASKS)

@@ -94,12 +94,10 @@ def read_corrections(entry: LogEntry[entries.Answer]) -> Iterator[Correction]:
         cells = list(group)
         label = _build_row_label(field, row, row_label)
         row_correction = Correction("changed", field, row, by=entry.owner, label=label, row_label=row_label)
-        column_types = {
-            cell.column or "": resolve_schema_type(
-                {"type": "string", "format": cell.format} if cell.format else {}
-            )
-            for cell in cells
-        }
+        column_types = {}
+        for cell in cells:
+            schema = {"type": "string", "format": cell.format} if cell.format else {}
+            column_types[cell.column or ""] = resolve_schema_type(schema)
         row_type = Record({}, members=column_types)
         match action:
             case "excluded":

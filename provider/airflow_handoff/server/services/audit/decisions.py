@@ -215,9 +215,8 @@ def _build_row(
     row["outcome"] = effect.outcome
     _add_users_and_comment(row, entry, effect)
 
-    own_snapshot = None
-    if isinstance(entry.details, entries.Decision):
-        own_snapshot = snapshots.get_entry_snapshot(entry.details)
+    details = entry.details
+    own_snapshot = snapshots.get_entry_snapshot(details) if isinstance(details, entries.Decision) else None
     released_snapshot, lacks_release = _find_released_snapshot(entry, own_snapshot, effect)
     # Export the question as it was asked, but the values as they were released.
     question_snapshot = own_snapshot or released_snapshot

@@ -148,9 +148,8 @@ class Viewer:
 
     def _find_row_denial(self, request: StoredRequest) -> Denial | None:
         """Apply Airflow's rule, which compares only IDs, to another provider's or a program's request."""
-        assignee_ids = []
-        if request.record.row:
-            assignee_ids = [assignee["id"] for assignee in request.record.row.assignees]
+        row = request.record.row
+        assignee_ids = [assignee["id"] for assignee in row.assignees] if row else []
         if isinstance(self.user, SignedUser) or (
             assignee_ids and not apiserver.is_authorized_assignee(self.user, assignee_ids)
         ):

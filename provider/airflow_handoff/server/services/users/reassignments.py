@@ -117,8 +117,7 @@ def reassign_request(
         detail=detail, note=note, delegator=assignee.id, receiver=reassignment.receiver
     )
     assignees = [assignee.model_dump() for assignee in users]
-    was_stored = answers.store_assignees(record, kwargs, assignees, caller.name, details)
-    if not was_stored:
+    if not answers.store_assignees(record, kwargs, assignees, caller.name, details):
         raise ApiError(409, "This request has changed. Reload it and try again.")
     notify_assignees(state, record.ti_id, note)
     return reassignment
