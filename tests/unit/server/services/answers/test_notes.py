@@ -60,7 +60,7 @@ async def test_once_is_remembered_across_attempts(api, dag_id):
     """Until the task is cleared."""
     rows.add_task(dag_id, "run", "gate")
     receipt = {"name": "charge", "value": {"paid": 9}}
-    await push(dag_id, receipt, key="once")
+    await push(dag_id, json.dumps(receipt), key="once")
     attempt = records.read_request(dag_id, "run", "gate", -1)
     assert [recovery.read_once_results(attempt, number) for number in (0, 1)] == [[receipt], []]
 
