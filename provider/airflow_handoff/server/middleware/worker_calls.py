@@ -189,9 +189,13 @@ def _store_pushed_value(record: RequestRecord, key: str, value: Any) -> None:
         if is_handled_by_handoff(record):
             unused_uploads.remove_unused_uploads(record.dag_id, record.run_id, record.task_key)
     # Airflow 3.4 lets a task replace the note but not read it, which would lose what users wrote.
-    elif is_handled_by_handoff(record) and not notes.append_to_run_note(
-        record.dag_id, record.run_id, str(value)
-    ):
+    elif is_handled_by_handoff(record):
+        _append_run_note(record, value)
+
+
+def _append_run_note(record: RequestRecord, value: object) -> None:
+    was_appended = notes.append_to_run_note(record.dag_id, record.run_id, str(value))
+    if not was_appended:
         log.warning("The note of Dag %s, run %s is too long to add %r", record.dag_id, record.run_id, value)
 
 

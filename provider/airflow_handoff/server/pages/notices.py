@@ -64,14 +64,11 @@ def choose_notice(page: Mapping[str, Any]) -> Notice | None:
     reason = restriction.reason if restriction else ""
     # The receipt says as much to a voter, and the error to a user who has tried.
     is_repeated = page.get("receipt") or reason == getattr(page.get("notice"), "text", None)
-    problem = page.get("file_problem")
     candidates = [
         page.get("notice"),
         page.get("receipt"),
         Notice("neutral", "", reason, id="why") if reason and not is_repeated else None,
-        Notice("warning", "", problem, button=("back", "Check again"), id="file-problem")
-        if problem
-        else None,
+        _describe_file_problem(page.get("file_problem")),
         *(
             Notice("warning", f"{hold.headline}.", hold.explanation, id=hold.code)
             for hold in page.get("obstacles", ())
@@ -82,3 +79,9 @@ def choose_notice(page: Mapping[str, Any]) -> Notice | None:
     if not notices:
         return _COLLEAGUE if page.get("is_taken") else None
     return notices[0]._replace(notes=notices[1:])
+
+
+def _describe_file_problem(problem: str | None) -> Notice | None:
+    return (
+        Notice("warning", "", problem, button=("back", "Check again"), id="file-problem") if problem else None
+    )

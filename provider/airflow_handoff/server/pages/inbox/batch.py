@@ -177,7 +177,15 @@ def _find_review_reasons(
 def encode_selection(request: StoredRequest) -> str:
     """Encode a request and the question that was read as the value of a checkbox."""
     record = request.record
-    selection = SelectedRequest(*record.task_key[:4], record.ti_id, request.digest, record.iteration)
+    selection = SelectedRequest(
+        record.dag_id,
+        record.run_id,
+        record.task_id,
+        record.map_index,
+        record.ti_id,
+        request.digest,
+        record.iteration,
+    )
     return base64.urlsafe_b64encode(json.dumps(selection).encode()).decode().rstrip("=")
 
 
@@ -188,7 +196,9 @@ def decode_selection(text: str) -> tuple[TaskKey, ShownQuestion]:
         UUID(selection.ti_id)
     except ValueError:
         raise ApiError(400, "The selection cannot be read. Reload the inbox.") from None
-    task_key = TaskKey(*selection[:4], selection.iteration)
+    task_key = TaskKey(
+        selection.dag_id, selection.run_id, selection.task_id, selection.map_index, selection.iteration
+    )
     return task_key, ShownQuestion(ti_id=selection.ti_id, digest=selection.digest)
 
 
