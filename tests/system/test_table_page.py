@@ -157,6 +157,7 @@ def test_unsent_changes_survive_back_a_reload_and_a_closed_tab(run):
 
         browser.run("localStorage.setItem('handoff-draft:old', JSON.stringify({expires: Date.now() - 1}))")
         browser.open(url)
+        browser.click(".timeline summary")
         assert "INV-4205 excluded: Paid in December" in browser.text()
         assert stored(browser) == [bobs]
         assert run.answer("review", "Approve", user="bob").status_code == 200

@@ -118,8 +118,9 @@ def test_a_table_is_reviewed_with_the_keyboard_alone(run):
         submit("You approved")  # The confirmation goes when the page reloads itself.
         run.wait_settled()
         browser.open(page_of(run, "review"))
-        assert "INV-4101 excluded: Duplicate" in browser.text()
-        assert "→ 5.25" in browser.text()
+        changes = browser.find(".timeline details").get_attribute("textContent")
+        assert "INV-4101 excluded: Duplicate" in changes
+        assert "→ 5.25" in changes
         walk(browser, "[href='#after-rows']")
         browser.press(ENTER, TAB)
         assert browser.run("return document.activeElement.value") == "Approve"
