@@ -43,7 +43,7 @@ def test_two_approvers_correct_two_thousand_invoices_at_the_same_time(run, axe):
         assert "cancel the approval of bob" in alice.text()
         check(alice, "table-summary", axe)
         go(alice, "Back to table", "200 of 2,000")
-        go(alice, "INV-4103, Amount", "100 of 2,000")
+        go(alice, "INV-4103", "100 of 2,000")
         assert "INV-4103" in alice.run("return document.activeElement.innerText")
         run.wait_settled()
         go(alice, "All 2,000", "Total EUR")
@@ -129,13 +129,13 @@ def test_a_table_is_reviewed_with_the_keyboard_alone(run):
 @pytest.mark.full
 @pytest.mark.run("table_without_key")
 def test_sixty_rows_without_a_key_fit_a_few_screens(run, axe):
-    """The totals, the earlier stage and the buttons are on the first screen."""
+    """The corrections and the earlier stage are on the first screen. The buttons follow the form."""
 
-    def look(name, *selectors):
+    def look(name, selector):
         check(browser, name, axe)
         assert browser.run("return document.documentElement.scrollHeight") < 2_500
         bottom = "return document.querySelector(arguments[0]).getBoundingClientRect().bottom"
-        assert all(browser.run(bottom, selector) <= 900 for selector in (".actions", *selectors))
+        assert browser.run(bottom, selector) <= 900
 
     with Browser() as browser:
         log_in(browser, run.stack, "alice")
