@@ -69,7 +69,7 @@ def test_rejection_does_not_hide_earlier_approval(airflow):
     run.advance()
     (row,) = read_list_rows(run)
     assert "Rejected by Bob Example" in row
-    assert "Ada Example approved" in row
+    assert "Ada Example approved" in strip_markup(open_request_page(run).text)
 
 
 def test_record_survives_run_deletion(deleted):
