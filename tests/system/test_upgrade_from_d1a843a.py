@@ -42,7 +42,9 @@ def result(stack: Stack, task_id: str, key: str = "return_value"):
 def test_partial_quorum_keeps_the_correction_and_its_vote(upgraded):
     """Ada approved 420 before Grace corrected it to 400, so only Grace's vote still counts."""
     approve = partial(answer, upgraded, "corrected", "Approve")
-    assert [approve("mira"), approve("ada")] == [200, 200]
+    assert approve("mira") == 200
+    # Until the task has counted the first vote, a second one gets 425 and must be sent again.
+    assert upgraded.until("the second vote", lambda: {approve("ada")} - {425}) == {200}
     assert result(upgraded, "corrected") == {"amount": 400, "computed": "before"}
     voters = [vote["respondent"]["id"] for vote in result(upgraded, "corrected", "votes")]
     assert voters == ["grace", "mira", "ada"]
