@@ -60,11 +60,11 @@ def render_approval_rows(results: Any) -> Iterator[str]:
     """Yield the rows for the CPU time of an approval."""
     airflow = results["airflow"]
     for key, name, target in (
-        ("runs", "A plain approval and the next task", "<= 1.15"),
+        ("runs", "A plain approval and the next task", "<= 1.12"),
         ("runs_of_eight", "Eight such pairs in one run", ""),
         ("celery", "One such pair on Celery, with preloading", ""),
         ("celery_without_preloading", "One such pair on Celery, without preloading", ""),
-        ("runs_with_result", "`@task.approval` and the next task", "<= 0.95"),
+        ("runs_with_result", "`@task.approval` and the next task", "<= 0.9"),
     ):
         seconds, peer = results[key]["handoff"]["total"], (STANDARD, results[key]["standard"]["total"])
         yield render_row(f"{name}: CPU time", airflow, "s", seconds, peer, target)
