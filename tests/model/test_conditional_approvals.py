@@ -110,8 +110,19 @@ def add_indirect_join():
     last >> EmptyOperator(task_id="join", trigger_rule="none_failed") >> pay("A")
 
 
+def add_join_with_an_earlier_parent():
+    earlier, payment = add_step("earlier"), pay.override(trigger_rule="none_failed_min_one_success")("A")
+    earlier >> ask(supersede=True) >> add_step("prepare") >> payment
+    earlier >> payment
+
+
 @pytest.mark.parametrize(
-    "build", [lambda: add_shortcut(supersede=True), pytest.param(add_indirect_join, marks=pytest.mark.full)]
+    "build",
+    [
+        lambda: add_shortcut(supersede=True),
+        add_join_with_an_earlier_parent,
+        pytest.param(add_indirect_join, marks=pytest.mark.full),
+    ],
 )
 def test_a_superseded_run_does_not_pay(airflow, build):
     run = Payments(airflow, build)

@@ -248,3 +248,42 @@ def test_replaced_item_inherits_no_approval(airflow):
     run.answer("review", "Approve", index=1)
     assert (run.paid, run.state("pay", 0)) == (["us"], "failed")
     assert "return it from a task" in run.note("pay/0")
+
+
+# -- Mapped joins behind an unmapped step
+
+
+def add_mapped_join(prepare_rule, **arguments):
+    items = invoices()
+    approval = ApprovalOperator.partial(task_id="ask", **arguments).expand(subject=items)
+    payment = pay.override(trigger_rule=MIN_ONE).expand(value=items)
+    approval >> add_step("prepare", trigger_rule=prepare_rule) >> payment
+
+
+@pytest.mark.compat
+@pytest.mark.parametrize("order", [(0, 1, 2), (1, 2, 0)])
+def test_rejection_that_fails_an_item_stops_the_mapped_join(airflow, order):
+    def build():
+        with TaskGroup("group", default_args={"trigger_rule": MIN_ONE}, prefix_group_id=False):
+            add_mapped_join(MIN_ONE)
+
+    run = Payments(airflow, build)
+    for index in order:
+        run.answer("ask", "Approve" if index else "Reject", index=index)
+    assert (run.state("ask", 0), run.state("prepare"), run.paid) == ("failed", "upstream_failed", [])
+
+
+@pytest.mark.compat
+def test_rejection_of_one_item_does_not_start_the_join_of_a_pending_one(airflow):
+    run = Payments(airflow, lambda: add_mapped_join("all_success", ignore_downstream_trigger_rules=True))
+    run.answer("ask", "Approve", index=2)
+    run.answer("ask", "Reject", index=0)
+    assert [run.state("pay", index) for index in range(3)] == ["skipped", "failed", "success"]
+    assert "is still pending" in run.note("pay/1")
+
+
+def test_mapped_join_does_not_start_before_the_rejecting_task_has_ended(airflow):
+    """A rejection skips the shared step first. Until its task ends, no item has a decision."""
+    run = Payments(airflow, lambda: add_mapped_join("all_success", ignore_downstream_trigger_rules=True))
+    assert run.mark("prepare", "skipped").is_success
+    assert (run.paid, [run.state("pay", index) for index in range(3)]) == ([], ["failed"] * 3)

@@ -10,7 +10,8 @@ from airflow_handoff.hitl.guards.consequences import Consequences, OpenRequest, 
 from airflow_handoff.hitl.guards.evidence import InstanceDecision, infer_rejection_routing
 from airflow_handoff.hitl.guards.graph import Graph, Node, cache_on_graph
 from airflow_handoff.hitl.guards.routing import Routing
-from airflow_handoff.hitl.guards.trigger_rules import SKIPPED, find_stopped_tasks
+from airflow_handoff.hitl.guards.trigger_rules import ACCEPT_SKIPS, FAILED, SKIPPED, find_stopped_tasks
+from airflow_handoff.hitl.policy_fields import CONTINUE
 from airflow_handoff.hitl.task_rules import JOIN_RULES
 
 #: A join with this rule waits for the approval's path, and its author may expect it to need that path.
@@ -102,6 +103,23 @@ def find_unstopped_tasks(graph: Graph, node: Node, routing: Routing) -> list[str
 
 
 @cache_on_graph(max_entries=1024)
+def find_protected_joins(graph: Graph, approval_id: str) -> frozenset[str]:
+    """Return the tasks that accept skips, but that a rejection excludes or stops by failing the approval."""
+    approval = graph.nodes[approval_id]
+    if approval.rules.kind != "approval" or approval.rules.on_reject == CONTINUE:
+        return frozenset()
+    routing = infer_rejection_routing(graph, approval)
+    rejection = InstanceDecision("success", routing)
+    unstopped_ids = find_unstopped_tasks(graph, approval, routing)
+    return frozenset(
+        task.task_id
+        for task in map(graph.nodes.__getitem__, graph.find_relatives(approval_id, upstream=False))
+        if task.trigger_rule in ACCEPT_SKIPS
+        and (task.task_id in unstopped_ids or rejection.excludes(graph, approval, task))
+    )
+
+
+@cache_on_graph(max_entries=1024)
 def find_batch_joins(graph: Graph, approval_id: str) -> frozenset[str]:
     """Return the unmapped joins that would run although every item of a mapped approval was rejected."""
     approval = graph.nodes[approval_id]
@@ -141,4 +159,6 @@ def route_failure(graph: Graph, node: Node, routing: Routing, unstopped_ids: Col
         if task.trigger_rule not in _FAILURE_RULES
         and (task.task_id in unstopped_ids or rejection.excludes(graph, node, task))
     )
+    # Skipping a task that the failure stops would hide the failure from the tasks after it.
+    excluded_ids -= find_stopped_tasks(graph, {node.task_id: FAILED})
     return Routing(excluded_ids, reject_policy=routing.reject_policy)

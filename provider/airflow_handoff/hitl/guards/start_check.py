@@ -28,7 +28,7 @@ from airflow_handoff.hitl.guards.evidence import (
 from airflow_handoff.hitl.guards.graph import Graph, Node, cache_on_graph
 from airflow_handoff.hitl.guards.joins import Choices, Join, JoinCheck, find_join
 from airflow_handoff.hitl.guards.moved_items import deny_moved_item
-from airflow_handoff.hitl.guards.rejections import find_batch_joins
+from airflow_handoff.hitl.guards.rejections import find_batch_joins, find_protected_joins
 from airflow_handoff.hitl.guards.routing import NEED_ONE_SUCCESS, ItemMatches, count_votes_needed
 from airflow_handoff.hitl.guards.trigger_rules import ACCEPT_SKIPS, START_EARLY
 
@@ -123,6 +123,7 @@ class StartCheck:
         if node.trigger_rule in ACCEPT_SKIPS:
             exclusions.append(self._find_displaced_gates(node, evidence))
             exclusions.append({None: self._find_rejected_batch(node, evidence)})
+            exclusions.append(self._find_pending_items(node, evidence))
         needs = self._needs[node.task_id]
         required = [
             self._find_parent_denials(parent, node, denials_by_task, evidence) for parent in needs.required
@@ -184,6 +185,25 @@ class StartCheck:
                 return reasons.skip_by_decision(name, f"every item of {name} was rejected", "excluded")
         return None
 
+    def _find_pending_items(self, node: Node, evidence: Mapping[str, Evidence]) -> Denials:
+        """Return the instances of a mapped join that a skipped step starts before their answers."""
+        denials: Denials = {None: None}
+        for name in sorted(self.graph.upstream_deciders[node.task_id] - node.parents):
+            decider = self.graph.nodes[name]
+            is_outside = node.is_mapped and decider.is_mapped and not node.shares_group_with(decider)
+            if not (is_outside and node.task_id in find_protected_joins(self.graph, name)):
+                continue
+            is_aligned = has_same_indexes(node, decider, evidence[name].items)
+            for index, decision in evidence[name].decisions.items():
+                if decision.state not in FINISHED_STATES:
+                    denials[index if is_aligned else None] = _deny_unless_successful(name, decision)
+        return denials
+
+    def _is_excluded(self, decider: Node, node: Node, decision: InstanceDecision) -> bool:
+        if decision.state == SUPERSEDED and node.task_id in find_protected_joins(self.graph, decider.task_id):
+            return True
+        return decision.excludes(self.graph, decider, node)
+
     def _find_displaced_gates(self, node: Node, evidence: Mapping[str, Evidence]) -> Denials:
         """Return the instances of *node* that would take a displaced approval for one that was bypassed."""
         decider_ids = sorted(self.graph.upstream_deciders[node.task_id])
@@ -223,7 +243,7 @@ class StartCheck:
         policies = {
             index: decision.routing.reject_policy
             for index, decision in decider_evidence.decisions.items()
-            if decision.routing and decision.excludes(self.graph, decider, node)
+            if decision.routing and self._is_excluded(decider, node, decision)
         }
         denials = {
             index: _deny_excluded(decider, node, decider_evidence.decisions[index]) for index in policies
