@@ -129,10 +129,11 @@ def find_uncorrected_inputs(request: RequestTask) -> Problems:
     """The work after an approval with ``edit`` or ``allow_exclude`` would not get its corrections.
 
     Either nothing reads its result, or a later task takes its input without reading the result or following a
-    task that does. The approval fails before it asks.
+    task that does. The latter also applies to a result with ``revise``. The approval fails before it asks.
     """
     is_correctable = request.arguments.get("edit") or request.arguments.get("allow_exclude")
-    if not is_correctable or is_finding_ignored(request.task, "uncorrected-input"):
+    is_revised = request.decorator_name == "@task.approval" and request.arguments.get("revise")
+    if not (is_correctable or is_revised) or is_finding_ignored(request.task, "uncorrected-input"):
         return
     readers = _list_readers(request)
     later_tasks = request.task.get_flat_relatives(upstream=False)
@@ -158,7 +159,7 @@ def find_uncorrected_inputs(request: RequestTask) -> Problems:
         unvisited += sorted(task.downstream_task_ids.difference(unvisited))
     for task in takers:
         yield task, f"{task.task_id} takes the input of {request.task_id}, which lacks any corrections."
-    if is_lost and workers and not takers:
+    if is_correctable and is_lost and workers and not takers:
         names = abbreviate_names([task.task_id for task in workers], 3)
         yield (
             request.task,

@@ -242,6 +242,10 @@ LOST = {
     "a key beside excluded rows": lambda: pay(review_batch(allow_exclude=True)["batch"]),
     "a fixed table beside a corrected key": lambda: pay(review_batch(edit=["note"])["invoices"]),
     "a fixed key of a draft": lambda: pay(review_batch(edit="note", revise=lambda context, text: 1)["batch"]),
+    "the input of a revised result": lambda: (
+        task.approval(task_id="ask", revise=lambda context, text: 1)(lambda x: x)(total := step("total"))
+        >> pay(total)
+    ),
     "the input is pulled": lambda: add_puller(lambda ti: ti.xcom_pull(task_ids="total")["amount"]),
     "the input is pulled beside a reader": lambda: add_puller(lambda ti: ti.xcom_pull("total"), True),
     "nothing reads it": add_correction,
