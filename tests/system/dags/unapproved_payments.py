@@ -6,6 +6,7 @@ from pathlib import Path
 from airflow.sdk import DAG, task
 
 from airflow_handoff.decorators import Question
+from airflow_handoff.findings import ignore_findings
 from airflow_handoff.operators.hitl import ApprovalOperator
 
 
@@ -28,6 +29,7 @@ with DAG("unapproved_mapped"):
     found = task(task_id="invoices")(lambda: ["A", "B", "C"])()
     reviews = review.expand(invoice=found)
     reviews >> pay.expand(value=found)
+    ignore_findings(reviews, "uncorrected-input")  # The test needs a task with the indexes of the input.
     pay.override(task_id="pay_approved").expand(value=reviews)
 
 with DAG("unapproved_chain"):
