@@ -55,6 +55,22 @@ def test_rejection_before_a_join_is_recorded_and_fails_without_retries(airflow):
     assert run.paid == [4200]
 
 
+@pytest.mark.compat
+def test_marking_the_approval_as_skipped_stops_the_join_that_a_rejection_stops(airflow):
+    run = Payments(airflow, add_join)
+    assert run.mark("ask", "skipped").is_success
+    assert (run.state("pay"), run.paid) == ("skipped", [])
+    run.clear("ask", include_downstream=True)
+    run.answer("ask", "Approve")
+    assert run.paid == [4200]
+
+
+def test_marking_the_approval_as_skipped_lets_an_intended_join_run(airflow):
+    run = Payments(airflow, lambda: ignore_findings(add_join(), "runs-after-rejection"))
+    assert run.mark("ask", "skipped").is_success
+    assert run.paid == [4200]
+
+
 def add_branch_around():
     join = pay.override(trigger_rule=MIN_ONE)(4200)
     branch = task.branch(task_id="choose")(lambda: "ask")()
@@ -253,19 +269,41 @@ def test_replaced_item_inherits_no_approval(airflow):
 # -- Mapped joins behind an unmapped step
 
 
-def add_mapped_join(prepare_rule, **arguments):
+def expand_operator(items, **arguments):
+    return ApprovalOperator.partial(task_id="ask", **arguments).expand(subject=items)
+
+
+def expand_function(items, **arguments):
+    return review.override(task_id="ask", **arguments).expand(invoice=items)
+
+
+def expand_group(items, **arguments):
+    @task_group(prefix_group_id=False)
+    def each(item):
+        review.override(task_id="ask", **arguments)(item)
+
+    return each.expand(item=items)
+
+
+EXPANSIONS = [
+    pytest.param(expand_operator, marks=pytest.mark.compat),
+    pytest.param(expand_function, marks=pytest.mark.full),
+    pytest.param(expand_group, marks=pytest.mark.full),
+]
+
+
+def add_mapped_join(prepare_rule, expand=expand_operator, **arguments):
     items = invoices()
-    approval = ApprovalOperator.partial(task_id="ask", **arguments).expand(subject=items)
     payment = pay.override(trigger_rule=MIN_ONE).expand(value=items)
-    approval >> add_step("prepare", trigger_rule=prepare_rule) >> payment
+    expand(items, **arguments) >> add_step("prepare", trigger_rule=prepare_rule) >> payment
 
 
-@pytest.mark.compat
+@pytest.mark.parametrize("expand", EXPANSIONS)
 @pytest.mark.parametrize("order", [(0, 1, 2), (1, 2, 0)])
-def test_rejection_that_fails_an_item_stops_the_mapped_join(airflow, order):
+def test_rejection_that_fails_an_item_stops_the_mapped_join(airflow, order, expand):
     def build():
         with TaskGroup("group", default_args={"trigger_rule": MIN_ONE}, prefix_group_id=False):
-            add_mapped_join(MIN_ONE)
+            add_mapped_join(MIN_ONE, expand)
 
     run = Payments(airflow, build)
     for index in order:
@@ -273,13 +311,40 @@ def test_rejection_that_fails_an_item_stops_the_mapped_join(airflow, order):
     assert (run.state("ask", 0), run.state("prepare"), run.paid) == ("failed", "upstream_failed", [])
 
 
-@pytest.mark.compat
-def test_rejection_of_one_item_does_not_start_the_join_of_a_pending_one(airflow):
-    run = Payments(airflow, lambda: add_mapped_join("all_success", ignore_downstream_trigger_rules=True))
+@pytest.mark.parametrize("expand", EXPANSIONS)
+def test_rejection_of_one_item_does_not_start_the_join_of_a_pending_one(airflow, expand):
+    arguments = {"ignore_downstream_trigger_rules": True}
+    run = Payments(airflow, lambda: add_mapped_join("all_success", expand, **arguments))
     run.answer("ask", "Approve", index=2)
     run.answer("ask", "Reject", index=0)
     assert [run.state("pay", index) for index in range(3)] == ["skipped", "failed", "success"]
     assert "is still pending" in run.note("pay/1")
+    run.answer("ask", "Approve", index=1)
+    assert run.clear(["pay", 1]).is_success
+    assert run.paid == ["C", "B"]
+
+
+def test_rejection_of_one_item_stops_a_join_over_other_items(airflow):
+    def build():
+        payment = pay.override(trigger_rule=MIN_ONE).expand(value=invoices.override(task_id="others")())
+        expand_operator(invoices(), ignore_downstream_trigger_rules=True) >> add_step("prepare") >> payment
+
+    run = Payments(airflow, build)
+    for index, option in enumerate(("Reject", "Approve", "Approve")):
+        run.answer("ask", option, index=index)
+    assert run.paid == []
+
+
+def test_superseded_item_is_not_paid_by_a_mapped_join(airflow):
+    run = Payments(airflow, lambda: add_mapped_join("all_success", supersede=True))
+    runs = run.path.removesuffix("/R")
+    run.call("rita", "POST", runs, dag_run_id="S", logical_date=None)
+    for index in range(3):
+        run.call(
+            "ada", "PATCH", f"{runs}/S/taskInstances/ask/{index}/hitlDetails", chosen_options=["Approve"]
+        )
+    assert [run.state("ask", index) for index in range(3)] == ["skipped"] * 3
+    assert sorted(run.paid) == ["A", "B", "C"]  # By the newer run.
 
 
 def test_mapped_join_does_not_start_before_the_rejecting_task_has_ended(airflow):

@@ -200,7 +200,9 @@ class StartCheck:
         return denials
 
     def _is_excluded(self, decider: Node, node: Node, decision: InstanceDecision) -> bool:
-        if decision.state == SUPERSEDED and node.task_id in find_protected_joins(self.graph, decider.task_id):
+        """A superseded or marked request is skipped, so it excludes the joins that a failure stops."""
+        is_skipped = decision.state in (SUPERSEDED, "skipped") and not decision.is_passed_over
+        if is_skipped and node.task_id in find_protected_joins(self.graph, decider.task_id):
             return True
         return decision.excludes(self.graph, decider, node)
 
