@@ -149,7 +149,8 @@ class Conversation:
             raise self.failure
         self._advance_position(current, is_strict)
         self.form_model = _describe_form_model(question.form)
-        self.calls[self.position] = (current, _describe_initial_values(params))
+        initial_values = [getattr(param, "value", param) for param in params.values()]
+        self.calls[self.position] = (current, repr(initial_values))
         question_with_params = Question(**{**question.get_given_fields(), "form": params})
         if self.position > len(self.answered):
             self._ask_now(current | self._find_twins(), question_with_params)
@@ -440,10 +441,6 @@ def _choose_wait(current: QuestionRecord, remaining: Sequence[QuestionRecord], i
     if any(replay.has_same_values(later, current) for later in later_twins):
         return longest_wait
     return _MATCH_SECONDS
-
-
-def _describe_initial_values(params: Mapping[str, Any]) -> str:
-    return repr([getattr(param, "value", param) for param in params.values()])
 
 
 def _describe_form_model(form: object) -> FormModel | None:

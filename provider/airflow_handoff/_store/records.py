@@ -19,7 +19,7 @@ from airflow.models.dag import DagModel
 from airflow.models.dagrun import DagRun
 from airflow.models.taskinstance import TaskInstance as TI
 from pydantic import TypeAdapter
-from sqlalchemy import JSON, Text, and_, case, cast, false, literal_column, null, or_, select, tuple_
+from sqlalchemy import JSON, Text, and_, case, cast, false, literal_column, null, select, tuple_
 
 from airflow_handoff._store import edge_jobs
 from airflow_handoff._store.sql import fetch_rows, fetch_scalar, open_read_session, parse_json
@@ -437,23 +437,14 @@ def read_attempt(ti_id: str) -> RequestRecord | None:
         return None if row is None else parse_request_record(row)
 
 
-def read_run_requests(dag_id: str, run_id: str, task_ids: Sequence[str] = ()) -> list[RequestRecord]:
-    """Read the task instances of a run that have a request or are listed in *task_ids*."""
+def read_run_requests(dag_id: str, run_id: str) -> list[RequestRecord]:
+    """Read the task instances of a run that have a request, oldest first."""
     from airflow.models.hitl import HITLDetail
 
-    query = (
-        select_request_columns()
-        .where(TI.dag_id == dag_id, TI.run_id == run_id)
-        .where(or_(HITLDetail.ti_id.is_not(None), TI.task_id.in_(task_ids)))
-    )
-    records = [parse_request_record(row) for row in fetch_rows(query)]
-    return sorted(records, key=_get_creation_order)
-
-
-def _get_creation_order(record: RequestRecord) -> tuple[bool, datetime | None, str, int]:
-    """Sort the oldest request first, and task instances without a request last."""
-    created_at = record.row.created_at if record.row else None
-    return record.row is None, created_at, record.task_id, record.map_index
+    has_request = HITLDetail.ti_id.is_not(None)
+    query = select_request_columns().where(TI.dag_id == dag_id, TI.run_id == run_id, has_request)
+    records = map(parse_request_record, fetch_rows(query))
+    return sorted(records, key=lambda item: (item.row and item.row.created_at, item.task_id, item.map_index))
 
 
 def read_instance_indexes(dag_id: str, run_id: str) -> dict[str, tuple[int, int | None]]:

@@ -76,7 +76,7 @@ def read_jar_file(path: Path) -> Bundle | None:
     """Read a jar."""
     if path.suffix != ".jar":
         return None
-    return _read_bundle_file(path, _parse_jar)
+    return _read_bundle_file(path, lambda stream, _: Bundle(path, "jar", read_jar(stream)))
 
 
 #: The reader for each kind. The CLI and the coordinators use the same ones, so they share a cache.
@@ -151,10 +151,6 @@ def _parse_python_archive(stream: BinaryIO, path: Path) -> Bundle | None:
         message = f"not a readable archive: {str(error) or type(error).__name__}"
         raise InvalidBundle(message, "archive-readable") from error
     return Bundle(path, "python", parse_manifest(content))
-
-
-def _parse_jar(stream: BinaryIO, path: Path) -> Bundle | None:
-    return Bundle(path, "jar", read_jar(stream))
 
 
 def read_any(path: Path) -> Bundle:
