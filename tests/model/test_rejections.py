@@ -352,3 +352,89 @@ def test_mapped_join_does_not_start_before_the_rejecting_task_has_ended(airflow)
     run = Payments(airflow, lambda: add_mapped_join("all_success", ignore_downstream_trigger_rules=True))
     assert run.mark("prepare", "skipped").is_success
     assert (run.paid, [run.state("pay", index) for index in range(3)]) == ([], ["failed"] * 3)
+
+
+# -- Joins that the skip of one item starts
+
+
+def mark_item(run, index):
+    path = f"{run.path}/taskInstances/ask/{index}"
+    assert run.call("bob", "PATCH", path, new_state="skipped").is_success
+
+
+def add_group_join(add_payment):
+    @task_group(prefix_group_id=False)
+    def each(item):
+        review.override(task_id="ask")(item) >> add_step("book")
+
+    items = invoices()
+    each.expand(item=items) >> add_step("prepare") >> add_payment(pay.override(trigger_rule=MIN_ONE), items)
+
+
+def add_batch_join(**arguments):
+    items = invoices()
+    bookings = task(task_id="book")(lambda item: None).expand(item=items)
+    expand_operator(items, **arguments) >> bookings >> pay.override(trigger_rule=MIN_ONE)(items)
+
+
+@pytest.mark.compat
+def test_join_after_a_group_does_not_run_before_all_answers(airflow):
+    run = Payments(airflow, lambda: add_group_join(lambda join, items: join(items)))
+    run.answer("ask", "Reject", index=0)
+    assert (run.state("pay"), run.paid) == ("failed", [])
+    assert "is still pending" in run.note("pay")
+    for index in (1, 2):
+        run.answer("ask", "Reject", index=index)
+    run.clear("pay")
+    assert (run.state("pay"), run.paid) == ("skipped", [])
+
+
+def test_mapped_join_after_a_group_runs_only_for_approved_items(airflow):
+    run = Payments(airflow, lambda: add_group_join(lambda join, items: join.expand(value=items)))
+    run.answer("ask", "Approve", index=2)
+    run.answer("ask", "Reject", index=0)
+    assert [run.state("pay", index) for index in range(3)] == ["skipped", "failed", "success"]
+
+
+@pytest.mark.parametrize(
+    "build",
+    [
+        add_batch_join,
+        lambda: add_batch_join(fail_on_reject=True),
+        lambda: add_mapped_join("all_success", fail_on_reject=True),
+    ],
+)
+def test_marking_items_as_skipped_starts_no_join(airflow, build):
+    run = Payments(airflow, build)
+    for index in range(3):
+        mark_item(run, index)
+    run.clear("pay")
+    assert run.paid == []
+
+
+def test_superseded_items_start_no_join(airflow):
+    run = Payments(airflow, lambda: add_batch_join(supersede=True))
+    runs = run.path.removesuffix("/R")
+    run.call("rita", "POST", runs, dag_run_id="S", logical_date=None)
+    for index in range(3):
+        path = f"{runs}/S/taskInstances/ask/{index}/hitlDetails"
+        run.call("ada", "PATCH", path, chosen_options=["Approve"])
+    run.clear("pay")
+    assert (run.state("pay"), len(run.paid)) == ("skipped", 1)  # The newer run has paid.
+    assert run.note("pay").endswith("To decide again, trigger a new run.")
+
+
+def test_join_runs_if_a_parallel_approval_is_approved(airflow):
+    def build():
+        items = invoices()
+        payment = pay.override(trigger_rule=MIN_ONE)(4200)
+        approvals = [review.override(task_id=name).expand(invoice=items) for name in ("ask", "other")]
+        items >> task.branch(task_id="choose")(lambda: ["ask", "other"])() >> approvals
+        approvals[0] >> add_step("prepare") >> payment
+        approvals[1] >> add_step("prepare_other") >> payment
+
+    run = Payments(airflow, build)
+    for task_id, option in (("ask", "Reject"), ("other", "Approve")):
+        for index in range(3):
+            run.answer(task_id, option, index=index)
+    assert run.paid == [4200]

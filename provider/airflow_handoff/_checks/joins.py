@@ -31,7 +31,7 @@ def find_joins_after_rejection(dag: CheckedDag) -> Problems:
         task_id = run.node.task_id
         joins = list(finder.iter_running_joins(run.follow_decision(rejection)))
         batch_ids = rejections.find_batch_joins(run.graph, task_id).difference(join.task_id for join in joins)
-        for name in sorted(batch_ids):
+        for name in sorted(name for name in batch_ids if not run.graph.nodes[name].is_mapped):
             sentence = (
                 f"{name} also runs if {task_id} rejects some items. Only rejecting all of them skips it."
             )

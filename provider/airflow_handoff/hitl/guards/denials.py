@@ -43,8 +43,8 @@ class Denial(NamedTuple):
 
 def skip_by_decision(decider: str, reason: str, cause: Cause, excluded: str = "") -> Denial:
     """Skip a task that a rejection, a branch, a timeout, a mark or a newer run has decided against."""
-    remedy = f"{DECIDED_REMEDY}clear {decider} with Downstream."
-    return Denial("skipped", decider, reason, cause, remedy, excluded)
+    advice = "trigger a new run." if cause == "superseded" else f"clear {decider} with Downstream."
+    return Denial("skipped", decider, reason, cause, DECIDED_REMEDY + advice, excluded)
 
 
 def advise_clearing_item(skip: Denial, task_ids: Sequence[str], map_index: int) -> Denial:

@@ -121,11 +121,11 @@ def find_protected_joins(graph: Graph, approval_id: str) -> frozenset[str]:
 
 @cache_on_graph(max_entries=1024)
 def find_batch_joins(graph: Graph, approval_id: str) -> frozenset[str]:
-    """Return the unmapped joins that would run although every item of a mapped approval was rejected."""
+    """Return the joins that would run although every item of a mapped approval has skipped its work."""
     approval = graph.nodes[approval_id]
     rules = approval.rules
-    skips = rules.is_routing_known and rules.on_reject in (None, "skip") and not rules.fail_on_reject
-    if not (approval.is_mapped and rules.kind == "approval" and skips):
+    stops_work = rules.is_routing_known and rules.on_reject in (None, "skip", "fail")
+    if not (approval.is_mapped and rules.kind == "approval" and stops_work):
         return frozenset()
     downstream_ids = graph.find_relatives(approval_id, upstream=False)
     rejection = InstanceDecision("success", infer_rejection_routing(graph, approval))
@@ -137,7 +137,6 @@ def find_batch_joins(graph: Graph, approval_id: str) -> frozenset[str]:
         node.task_id
         for node in map(graph.nodes.__getitem__, downstream_ids - stopped_ids - set(rules.intended_joins))
         if node.trigger_rule == STOPPED_JOIN_RULE
-        and not node.is_mapped
         and approval_id not in node.parents
         and node.parents & downstream_ids <= stopped_ids
     ]

@@ -122,8 +122,7 @@ class StartCheck:
             ]
         if node.trigger_rule in ACCEPT_SKIPS:
             exclusions.append(self._find_displaced_gates(node, evidence))
-            exclusions.append({None: self._find_rejected_batch(node, evidence)})
-            exclusions.append(self._find_pending_items(node, evidence))
+            exclusions.append(self._find_unapproved_items(node, evidence))
         needs = self._needs[node.task_id]
         required = [
             self._find_parent_denials(parent, node, denials_by_task, evidence) for parent in needs.required
@@ -151,7 +150,7 @@ class StartCheck:
     def _adapt_remedy(self, skip: Denial, index: int | None, evidence: Mapping[str, Evidence]) -> Denial:
         """Clearing a mapped request with Downstream would repeat the work of its approved items."""
         decider = self.graph.nodes[skip.approval]
-        if not decider.is_mapped:
+        if not decider.is_mapped or skip.cause == "superseded":
             return skip
         items = evidence[decider.task_id].items
         if index is None or not self.needs_only_own_index(decider, items):
@@ -173,31 +172,40 @@ class StartCheck:
             if evidence[name].is_superseded
         ]
 
-    def _find_rejected_batch(self, node: Node, evidence: Mapping[str, Evidence]) -> Denial | None:
-        """Skip a join that only another parent would start after a mapped approval has approved no item."""
-        for name in sorted(self.graph.upstream_deciders[node.task_id]):
-            if node.task_id not in find_batch_joins(self.graph, name):
-                continue
-            decisions = evidence[name].decisions.values()
-            rejections = [decision for decision in decisions if decision.routing and decision.routing.skipped]
-            unasked_count = sum(decision.state == NOT_ASKED for decision in decisions)
-            if rejections and len(rejections) + unasked_count == len(decisions):
-                return reasons.skip_by_decision(name, f"every item of {name} was rejected", "excluded")
-        return None
-
-    def _find_pending_items(self, node: Node, evidence: Mapping[str, Evidence]) -> Denials:
-        """Return the instances of a mapped join that a skipped step starts before their answers."""
+    def _find_unapproved_items(self, node: Node, evidence: Mapping[str, Evidence]) -> Denials:
+        """Return the instances of a join that must not start just because one item has skipped its parent."""
         denials: Denials = {None: None}
         for name in sorted(self.graph.upstream_deciders[node.task_id] - node.parents):
             decider = self.graph.nodes[name]
-            is_outside = node.is_mapped and decider.is_mapped and not node.shares_group_with(decider)
-            if not (is_outside and node.task_id in find_protected_joins(self.graph, name)):
+            if not decider.is_mapped or node.shares_group_with(decider):
                 continue
-            is_aligned = has_same_indexes(node, decider, evidence[name].items)
-            for index, decision in evidence[name].decisions.items():
-                if decision.state not in FINISHED_STATES:
-                    denials[index if is_aligned else None] = _deny_unless_successful(name, decision)
+            if node.task_id not in find_batch_joins(self.graph, name) | find_protected_joins(
+                self.graph, name
+            ):
+                continue
+            by_item = {
+                index: _deny_item(decider, node, decision)
+                for index, decision in evidence[name].decisions.items()
+                if decision.state != NOT_ASKED and not decision.is_passed_over
+            }
+            if has_same_indexes(node, decider, evidence[name].items):
+                denials.update((index, denial) for index, denial in by_item.items() if denial)
+            elif not self._has_parallel_approval(decider, node, evidence):
+                # It needs all answers, and one approved item.
+                pending = (denial for denial in by_item.values() if denial and denial.state == "failed")
+                denials[None] = denials[None] or next(pending, _deny_if_all_denied(list(by_item.values())))
         return denials
+
+    def _has_parallel_approval(self, decider: Node, node: Node, evidence: Mapping[str, Evidence]) -> bool:
+        """Return whether a request that is neither before nor after *decider* has been approved."""
+        upstream = self.graph.upstream_deciders
+        other_ids = upstream[node.task_id] - upstream[decider.task_id] - {decider.task_id}
+        return any(
+            decision.state == "success" and _deny_item(decider, node, decision) is None
+            for name in other_ids
+            if self.graph.nodes[name].rules.kind == "approval" and decider.task_id not in upstream[name]
+            for decision in evidence[name].decisions.values()
+        )
 
     def _is_excluded(self, decider: Node, node: Node, decision: InstanceDecision) -> bool:
         """A superseded or marked request is skipped, so it excludes the joins that a failure stops."""
@@ -437,6 +445,14 @@ def _deny_excluded(decider: Node, node: Node, decision: InstanceDecision) -> Den
     return reasons.skip_by_decision(
         name, f"the decision in {name} excludes {node.task_id}", "excluded", node.task_id
     )
+
+
+def _deny_item(approval: Node, join: Node, decision: InstanceDecision) -> Denial | None:
+    """Return a denial if an item is pending, rejected, marked as skipped or superseded."""
+    is_rejected = decision.routing is not None and decision.routing.followed is not None
+    if is_rejected or decision.state == SUPERSEDED:
+        return _deny_excluded(approval, join, decision)
+    return None if decision.state in FINISHED_STATES else _deny_unless_successful(approval.task_id, decision)
 
 
 def _deny_superseded(name: str, excluded: str = "") -> Denial:
