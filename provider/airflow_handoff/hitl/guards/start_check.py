@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from airflow_handoff.hitl.guards import denials as reasons
+from airflow_handoff.hitl.guards.consequences import picks_paths
 from airflow_handoff.hitl.guards.denials import Denial
 from airflow_handoff.hitl.guards.displaced import mark_displaced_approvals
 from airflow_handoff.hitl.guards.evidence import (
@@ -29,7 +30,7 @@ from airflow_handoff.hitl.guards.graph import Graph, Node, cache_on_graph
 from airflow_handoff.hitl.guards.joins import Choices, Join, JoinCheck, find_join
 from airflow_handoff.hitl.guards.moved_items import deny_moved_item
 from airflow_handoff.hitl.guards.rejections import find_batch_joins, find_protected_joins
-from airflow_handoff.hitl.guards.routing import NEED_ONE_SUCCESS, ItemMatches, count_votes_needed
+from airflow_handoff.hitl.guards.routing import NEED_ONE_SUCCESS, ItemMatches, Routing, count_votes_needed
 from airflow_handoff.hitl.guards.trigger_rules import ACCEPT_SKIPS, START_EARLY
 
 _REASON_BY_STATE = {
@@ -201,7 +202,7 @@ class StartCheck:
         upstream = self.graph.upstream_deciders
         other_ids = upstream[node.task_id] - upstream[decider.task_id] - {decider.task_id}
         return any(
-            decision.state == "success" and _deny_item(decider, node, decision) is None
+            decision.state == "success" and _deny_item(self.graph.nodes[name], node, decision) is None
             for name in other_ids
             if self.graph.nodes[name].rules.kind == "approval" and decider.task_id not in upstream[name]
             for decision in evidence[name].decisions.values()
@@ -449,8 +450,10 @@ def _deny_excluded(decider: Node, node: Node, decision: InstanceDecision) -> Den
 
 def _deny_item(approval: Node, join: Node, decision: InstanceDecision) -> Denial | None:
     """Return a denial if an item is pending, rejected, marked as skipped or superseded."""
-    is_rejected = decision.routing is not None and decision.routing.followed is not None
-    if is_rejected or decision.state == SUPERSEDED:
+    routing = decision.routing or Routing(frozenset())
+    # With a branch for rejections, an approved item skips tasks too.
+    skips_work = routing.skipped and not picks_paths(approval)
+    if skips_work or routing.followed is not None or decision.state == SUPERSEDED:
         return _deny_excluded(approval, join, decision)
     return None if decision.state in FINISHED_STATES else _deny_unless_successful(approval.task_id, decision)
 
