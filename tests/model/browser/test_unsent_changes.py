@@ -102,7 +102,7 @@ def test_a_download_has_the_unsent_changes(airflow, running_site):
         assert b"N10,Acme,open,7.50" in browser.downloaded("review.csv")
         browser.open(f"{running_site.url}/handoff/history?dag=none")
         tab.click(".export")
-        assert browser.downloaded("decisions-*.xlsx").startswith(b"PK")
+        assert browser.downloaded("my-answers-*.xlsx").startswith(b"PK")
 
 
 def test_escape_does_not_hide_an_answer_that_was_sent(tab, site):
