@@ -180,9 +180,8 @@ class StartCheck:
             decider = self.graph.nodes[name]
             if not decider.is_mapped or node.shares_group_with(decider):
                 continue
-            if node.task_id not in find_batch_joins(self.graph, name) | find_protected_joins(
-                self.graph, name
-            ):
+            join_ids = find_batch_joins(self.graph, name) | find_protected_joins(self.graph, name)
+            if node.task_id not in join_ids:
                 continue
             by_item = {
                 index: _deny_item(decider, node, decision)
