@@ -131,9 +131,14 @@ TESTS = {
     ),
     # Permissions and joins
     "history-lists-every-dag": (
-        "if reading.filter_listed_dags(user, dag_ids) != dag_ids:",
+        "if reader.filter_listed_dags(dag_ids) != dag_ids:",
         "if False:",
         (*_READS, "history"),
+    ),
+    "deleted-dags-pass-to-their-successors": (
+        "return () if self.may_read_deleted_dags else (deleted_dags.match_living_dags(),)",
+        "return ()",
+        ("tests/model/test_deleted_dags.py",),
     ),
     "backup-needs-no-permission": (
         'if not apiserver.may_access(user, "GET", "AUDIT_LOG", checked_dag_id):',

@@ -92,9 +92,9 @@ def test_generated_histories_agree(airflow, seed):
     logged = sorted(decision for decision in expected if decision[0] != "Gamma?")
     for path in (run.path, f"/api/v2/dags/{run.dag_id}")[random.randrange(2) :]:
         assert airflow.call("admin", "DELETE", path).is_success
-        for user in ("admin", auditor, local):
+        for user in ("admin", auditor):
             assert compare_channels(run, user) == logged
-    for user in ("ada", foreign):
+    for user in ("ada", local, foreign):
         assert compare_channels(run, user) == []
     record = f"/handoff/record?dag_id={run.dag_id}&run_id=R&task_id=a"
     assert ["Alpha?" in airflow.call(user, "GET", record).text for user in ("admin", "ada")] == [True, False]

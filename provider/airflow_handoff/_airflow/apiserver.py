@@ -19,6 +19,8 @@ log = logging.getLogger(__name__)
 
 #: The scope key through which the authenticator returns the user.
 _USERS_SCOPE_KEY = "airflow_handoff.users"
+#: No Dag can have this ID, so only a permission for all Dags covers it.
+_IMPOSSIBLE_DAG_ID = "~"
 #: The names of Airflow's ``DagAccessEntity``.
 Entity = Literal["HITL_DETAIL", "RUN", "XCOM", "AUDIT_LOG", "TASK", "TASK_INSTANCE"]
 Method = Literal["GET", "PUT", "POST", "DELETE"]
@@ -110,8 +112,6 @@ def may_access(user: BaseUser, method: Method, entity: Entity, dag_id: str | Non
         return False
     details = None
     if dag_id is not None:
-        if entity == "AUDIT_LOG" and _has_lost_its_team(dag_id) and not may_read_entries_without_dag(user):
-            return False
         details = DagDetails(id=dag_id, team_name=DagModel.get_team_name(dag_id))
     return bool(
         get_auth_manager().is_authorized_dag(
@@ -140,13 +140,29 @@ def may_access_in_any_team(user: BaseUser, method: Method, entity: Entity) -> bo
     )
 
 
-def _has_lost_its_team(dag_id: str) -> bool:
-    """Return whether there are teams and the Dag was deleted. Auth managers would open it to every team."""
+def may_audit_all_dags(user: BaseUser) -> bool:
+    """Return whether *user* may read the audit log of every Dag, in every team."""
+    from airflow.api_fastapi.app import get_auth_manager
+    from airflow.api_fastapi.auth.managers.models.resource_details import DagAccessEntity, DagDetails
     from airflow.configuration import conf
 
     from airflow_handoff._store import dags
 
-    return conf.getboolean("core", "multi_team", fallback=False) and not dags.filter_existing_dags([dag_id])
+    team_names: list[str | None] = [None]
+    if conf.getboolean("core", "multi_team", fallback=False):
+        if not may_read_entries_without_dag(user):
+            return False
+        team_names += dags.read_team_names()
+    # Without an ID, FAB would accept a permission for any one Dag.
+    return all(
+        get_auth_manager().is_authorized_dag(
+            method="GET",
+            access_entity=DagAccessEntity.AUDIT_LOG,
+            details=DagDetails(id=_IMPOSSIBLE_DAG_ID, team_name=name),
+            user=user,
+        )
+        for name in team_names
+    )
 
 
 def may_read_entries_without_dag(user: BaseUser) -> bool:

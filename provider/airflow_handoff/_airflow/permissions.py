@@ -48,10 +48,33 @@ def filter_permitted_dags(user: Any, dag_ids: Collection[str], *access: tuple[Me
             for method, entity in checks
         )
 
-    # The Keycloak and AWS auth managers have their own filter, because each check is an HTTP request.
-    if not lists_authorized_dags and _overrides_method(manager, "filter_authorized_dag_ids"):
+    if _has_remote_checks(manager):
         return _filter_with_remote_checks(candidate_ids, is_permitted, (str(user.get_id()), access))
     return set(filter(is_permitted, candidate_ids))
+
+
+def filter_audited_deleted_dags(user: Any, dag_ids: Collection[str]) -> set[str]:
+    """Return those *dag_ids* that no Dag has, and whose audit log the auth manager lets *user* read."""
+    from airflow.api_fastapi.app import get_auth_manager
+    from airflow.api_fastapi.auth.managers.models.resource_details import DagAccessEntity, DagDetails
+
+    manager = get_auth_manager()
+    deleted_ids = set(dag_ids) - dags.filter_existing_dags(dag_ids)
+
+    def is_permitted(dag_id: str) -> bool:
+        return manager.is_authorized_dag(
+            method="GET", access_entity=DagAccessEntity.AUDIT_LOG, details=DagDetails(id=dag_id), user=user
+        )
+
+    if _has_remote_checks(manager):
+        return _filter_with_remote_checks(deleted_ids, is_permitted, (str(user.get_id()), "deleted"))
+    return set(filter(is_permitted, deleted_ids))
+
+
+def _has_remote_checks(manager: object) -> bool:
+    """The Keycloak and AWS auth managers have their own filter, because each check is an HTTP request."""
+    has_own_filter = _overrides_method(manager, "filter_authorized_dag_ids")
+    return has_own_filter and not _overrides_method(manager, "get_authorized_dag_ids")
 
 
 def _overrides_method(manager: object, method: str) -> bool:

@@ -192,7 +192,7 @@ def read_entries(
     events: Sequence[str],
     *,
     dag_ids: Sequence[str] | None,
-    own_entries: tuple[str, Sequence[str]] | None = None,
+    own_entries: tuple[entries.User, Sequence[str]] | None = None,
     run_id: str | None = None,
     task_id: str | None = None,
     map_index: int | None = None,
@@ -207,7 +207,7 @@ def read_entries(
 ) -> list[AnyLogEntry]:
     """Read the entries of *events* for the given Dags (``None`` for all), oldest first.
 
-    :param own_entries: A username, and further Dags for which only that user's entries are read.
+    :param own_entries: A user, and further Dags for which only the entries with their name or ID are read.
     :param map_index: -1 for an unmapped task.
     :param iteration: The loop iteration. Defaults to all.
     :param after_try: Read only the entries of later attempts.
@@ -218,8 +218,9 @@ def read_entries(
     if dag_ids is not None:
         is_readable = Log.dag_id.in_(dag_ids)
     if own_entries is not None:
-        username, own_dag_ids = own_entries
-        is_readable = or_(is_readable, and_(Log.owner == username, Log.dag_id.in_(own_dag_ids)))
+        user, own_dag_ids = own_entries
+        has_id = Log.extra.contains(f'"respondent": {{"id": {json.dumps(user.id)}', autoescape=True)
+        is_readable |= Log.dag_id.in_(own_dag_ids) & ((Log.owner == user.name) | has_id)
     is_one_task = dag_ids is not None and run_id is not None and task_id is not None
     is_wanted = match_task_events(events) if is_one_task else Log.event.in_(events)
     conditions = [is_wanted, is_readable, *where]
@@ -255,11 +256,13 @@ def match_digest_or_ticket(digest: str) -> ColumnElement[bool]:
     return or_(Log.extra.contains(digest, autoescape=True), Log.event == Event.TICKET)
 
 
-def read_task_entries(tasks: Iterable[TaskColumns], events: Sequence[str]) -> list[AnyLogEntry]:
-    """Read all entries of *events* for some task instances, oldest first."""
+def read_task_entries(
+    tasks: Iterable[TaskColumns], events: Sequence[str], where: Sequence[Any] = ()
+) -> list[AnyLogEntry]:
+    """Read all entries of *events* for some task instances that meet the SQL conditions, oldest first."""
     log_entries: list[AnyLogEntry] = []
     for batch_condition in _match_tasks_in_batches(tasks, events):
-        log_entries += _fetch_entries(_select_entries().where(batch_condition))
+        log_entries += _fetch_entries(_select_entries().where(batch_condition, *where))
     return sorted(log_entries, key=lambda entry: (entry.logged_at, entry.id))
 
 
@@ -346,20 +349,26 @@ def _match_tasks_in_batches(
         yield or_(*task_conditions) & is_wanted
 
 
+def match_backed_up_events() -> ColumnElement[bool]:
+    """Match Handoff's entries and Airflow's entries for answers. The prefix also covers later releases."""
+    return Log.event.startswith("handoff_", autoescape=True) | (Log.event == Event.AIRFLOW_ANSWER)
+
+
 def read_raw_entries(
-    dag_id: str | None, after_id: int, limit: int, *, requires_dag: bool = False
+    dag_id: str | None, after_id: int, limit: int, *, requires_dag: bool = False, where: Sequence[Any] = ()
 ) -> list[Mapping[str, Any]]:
     """Read the columns of all of Handoff's entries and Airflow's entries for answers, in the order of IDs.
 
     :param requires_dag: Whether to omit the entries that belong to no Dag.
+    :param where: SQL conditions for those that belong to one.
     """
     task = (Log.dag_id, Log.run_id, Log.task_id, Log.map_index, Log.try_number)
     query = select(
         Log.id, Log.dttm.label("when"), Log.event, Log.owner, Log.owner_display_name, *task, Log.extra
     )
-    # A prefix also matches the events of later releases.
-    is_wanted = Log.event.startswith("handoff_", autoescape=True) | (Log.event == Event.AIRFLOW_ANSWER)
-    query = query.where(is_wanted, Log.id > after_id)
+    query = query.where(match_backed_up_events(), Log.id > after_id)
+    if where:
+        query = query.where(Log.dag_id.is_(None) | and_(*where))
     if dag_id is not None:
         query = query.where(match_exactly(Log.dag_id, dag_id))
     if requires_dag:

@@ -5,8 +5,8 @@ The content is compressed and in Base64. Callers must verify its hash.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import NamedTuple
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
 
 from airflow.models.log import Log
 from airflow.utils.session import create_session
@@ -54,15 +54,15 @@ def parse_object_xcom(sha256: str, value: object) -> entries.StoredFile | None:
         return None
 
 
-def read_from_audit_log(task_key: TaskKey, sha256: str) -> StoredCopy:
-    """Return the lasting copy of a task's file."""
+def read_from_audit_log(task_key: TaskKey, sha256: str, where: Sequence[Any] = ()) -> StoredCopy:
+    """Return the lasting copy of a task's file, from the entries that meet the SQL conditions."""
     log_entries = audit_log.read_entries(
         [keys.Event.FILE],
         dag_ids=[task_key.dag_id],
         run_id=task_key.run_id,
         task_id=task_key.task_id,
         map_index=task_key.map_index,
-        where=[Log.extra.contains(f'"sha256": "{sha256}"', autoescape=True)],
+        where=[Log.extra.contains(f'"sha256": "{sha256}"', autoescape=True), *where],
         limit=5_000,
     )
     audit_log.require_supported_format(log_entries)

@@ -50,6 +50,7 @@ from airflow_handoff._store.sql import (
     fetch_rows,
     fetch_scalar,
     get_dialect,
+    match_exactly,
     match_json_substring,
     match_substring,
     match_time_range,
@@ -141,6 +142,7 @@ def count_unrecorded_answers(filters: RequestFilters) -> dict[tuple[str, str], i
     is_served = Log.extra.startswith('{"version": ') | Log.extra.startswith('{"ti_id": ')
     query = select(Log.dag_id, Log.task_id, func.count()).where(
         Log.event == Event.AIRFLOW_ANSWER,
+        *filters.entry_conditions,
         *filters.build_conditions(Log),
         *match_time_range(Log.dttm, filters.since, filters.until),
         ~is_served,
@@ -156,6 +158,14 @@ def has_entries_without_dag() -> bool:
     """Return whether Handoff has logged anything that belongs to no Dag, such as a delegation."""
     query = select(Log.id).where(Log.dag_id.is_(None), Log.event.startswith("handoff_", autoescape=True))
     return fetch_scalar(query.limit(1)) is not None
+
+
+def has_hidden_entries(dag_id: str | None, conditions: Sequence[Any]) -> bool:
+    """Return whether a backup of one Dag, or of all, has entries that do not meet *conditions*."""
+    query = select(Log.id).where(audit_log.match_backed_up_events(), Log.dag_id.is_not(None))
+    if dag_id is not None:
+        query = query.where(match_exactly(Log.dag_id, dag_id))
+    return fetch_scalar(query.where(~and_(*conditions)).limit(1)) is not None
 
 
 def read_oldest_entry_time() -> datetime | None:
@@ -310,22 +320,25 @@ def _select_logged(filters: RequestFilters) -> AnySelect:
             in_last_entry | _match_words_before_retry(filters) | _match_earlier_question(filters, Log)
         )
     return query.where(
-        *filters.build_conditions(Log), *match_time_range(Log.dttm, filters.since, filters.until)
+        *filters.build_conditions(Log),
+        *filters.entry_conditions,
+        *match_time_range(Log.dttm, filters.since, filters.until),
     )
 
 
 def _match_words_before_retry(filters: RequestFilters) -> ColumnElement[bool]:
     """Match a retry's outcome by its task's first one, if an earlier release omitted its question."""
-    other_log = aliased(Log)
     # A correlated subquery would raise the estimated cost so much that PostgreSQL compiles the query.
-    tasks = select(other_log.dag_id, other_log.run_id, other_log.task_id, other_log.map_index).where(
-        other_log.event == Event.OUTCOME,
-        *filters.build_conditions(other_log),
-        *match_time_range(other_log.dttm, filters.since, filters.until),
-        *(_match_word(other_log, word) for word in filters.words),
+    task = (Log.dag_id, Log.run_id, Log.task_id, Log.map_index)
+    tasks = select(*task).where(
+        Log.event == Event.OUTCOME,
+        *filters.build_conditions(Log),
+        *filters.entry_conditions,
+        *match_time_range(Log.dttm, filters.since, filters.until),
+        *(_match_word(Log, word) for word in filters.words),
     )
-    task = tuple_(Log.dag_id, Log.run_id, Log.task_id, Log.map_index)
-    return and_(Log.try_number > 1, ~Log.extra.contains(_SUBJECT_MARKER), task.in_(tasks))
+    is_match = tuple_(*task).in_(tasks.correlate(None))
+    return and_(Log.try_number > 1, ~Log.extra.contains(_SUBJECT_MARKER), is_match)
 
 
 def _match_approver(log_table: Any, filters: RequestFilters) -> Any:

@@ -88,6 +88,7 @@ class RequestFilters:
     :param since: For closed requests, the earliest time of the last activity. *until* is the latest.
     :param after: For :func:`read_keys`, ``asked_at`` and the ID of the previous page's last request.
     :param ti_ids: For :func:`read_keys`, the allowed attempts, or ``None`` for all.
+    :param entry_conditions: For closed requests, SQL conditions on the entries that the reader may see.
     """
 
     dag_ids: Collection[str] | None = None
@@ -105,6 +106,7 @@ class RequestFilters:
     is_pending: bool = False
     run_ids: Collection[str] | None = None
     ti_ids: Sequence[str] | None = None
+    entry_conditions: Sequence[Any] = ()
 
     def build_conditions(self, table: Any) -> list[Any]:
         """Return the conditions on the Dag, run and task columns of a model."""

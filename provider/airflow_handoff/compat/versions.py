@@ -90,6 +90,8 @@ HAS_PARTITIONS = _VERSION >= (3, 2)
 HAS_TASK_STATE_STORE = _VERSION >= (3, 3)
 #: Skipping leaves running and finished task instances alone (3.2 and later).
 HAS_SAFE_SKIP = _VERSION >= (3, 2)
+#: ``airflow db clean`` keeps the last version of each Dag, whose numbers therefore go on (3.2 and later).
+KEEPS_LAST_DAG_VERSION = _VERSION >= (3, 2)
 #: The scheduler waits for the reschedule date of every task, not only of sensors (3.2 and later).
 HAS_RESCHEDULE_FOR_ALL_TASKS = _VERSION >= (3, 2)
 #: A resumed task gets its ``next_kwargs`` as the worker sent them (3.2 and later).

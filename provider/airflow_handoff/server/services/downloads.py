@@ -15,6 +15,7 @@ from airflow_handoff.hitl.files import File
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.audit import history, snapshots
+from airflow_handoff.server.services.audit.readers import Reader
 from airflow_handoff.server.services.audit.requests import RecordedRequest
 from airflow_handoff.server.services.request import StoredRequest
 
@@ -75,7 +76,8 @@ def serve_file(user: BaseUser, task_key: TaskKey, sha256: str, table: str | None
 def _find_unlisted_object(user: BaseUser, task_key: TaskKey, sha256: str) -> tuple[Snapshot, File]:
     """Return an object that only its own audit log entry names, as of a deleted Dag, for a backup."""
     if apiserver.may_access(user, "GET", "AUDIT_LOG", task_key.dag_id):
-        stored_object = file_contents.read_from_audit_log(task_key, sha256).stored_object
+        conditions = Reader(user).entry_conditions
+        stored_object = file_contents.read_from_audit_log(task_key, sha256, conditions).stored_object
         if stored_object is not None:
             file = snapshots.from_stored_file(stored_object)
             return snapshots.build_file_snapshot(None, [file]), file
@@ -87,4 +89,4 @@ def _authorize_and_read(
 ) -> tuple[records.RequestRecord | None, list[RecordedRequest]]:
     if not apiserver.may_access(user, "GET", "HITL_DETAIL", task_key.dag_id):
         raise ApiError(403, f"You may not read requests of the Dag {task_key.dag_id}.")
-    return records.read_request(*task_key), history.read_recorded_requests(user, task_key)
+    return records.read_request(*task_key), history.read_recorded_requests(Reader(user), task_key)

@@ -27,6 +27,7 @@ from airflow_handoff.server.caller import User
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages.inbox import lists
 from airflow_handoff.server.services.audit import decisions, effects, history, reading
+from airflow_handoff.server.services.audit.readers import Reader
 from airflow_handoff.server.services.users.display_names import DisplayNames
 
 if TYPE_CHECKING:
@@ -111,17 +112,12 @@ class _DecisionReader:
     """Yields each decision once, and counts what the About sheet reports."""
 
     def __init__(self, user: BaseUser, *, include_rows: bool) -> None:
-        self._user = user
-        self._username = str(user.get_name())
+        self._reader = Reader(user)
         self._include_rows = include_rows
         self._names = DisplayNames()
         self._unlogged_tasks = list[tuple[str, str]]()
         self._request_count = 0
         self._undecided_count = 0
-        self._checked_dags = set[str]()
-        self._audited_dags = set[str]()
-        #: The Dags of which the user sees only their own answers.
-        self._restricted_dags = set[str]()
         self._unreadable_entries = list[AnyLogEntry]()
         #: The decisions of tasks with several attempts, each of which the history may list.
         self._repeatable_entry_ids = set[int]()
@@ -129,25 +125,27 @@ class _DecisionReader:
     def iter_batches(self, filters: RequestFilters) -> Iterator[Iterator[Mapping[str, Any]]]:
         """Yield the rows of each batch. Read all of them before the next batch."""
         # A loop variable would keep a batch while the next is parsed, which causes full garbage collections.
-        return map(self._iter_rows, history.iter_export_batches(self._user, filters))
+        return map(self._iter_rows, history.iter_export_batches(self._reader, filters))
 
     def _iter_rows(self, batch: history.ExportBatch) -> Iterator[Mapping[str, Any]]:
-        self._authorize_dags({key.dag_id for key, _ in batch.requests})
+        self._reader.authorize_dags({key.dag_id for key, _ in batch.requests})
         log_entries = {
             entry.id: entry
             for _, entries in batch.requests
             for entry in entries
             if entry.event in effects.EVENTS
         }
-        visible_entries = reading.filter_visible_entries(
-            log_entries.values(), self._username, self._audited_dags, self._restricted_dags
-        )
+        visible_entries = list(filter(self._reader.may_export, log_entries.values()))
         new_entries = [entry for entry in visible_entries if entry.id not in self._repeatable_entry_ids]
         repeated_tasks = _find_tasks_with_several_attempts(batch.task_entries)
         written_ids = {entry.id for entry in visible_entries if entry.id in self._repeatable_entry_ids}
         effects_by_id = effects.resolve_effects(batch.task_entries)
         rows = decisions.iter_decision_rows(
-            new_entries, effects_by_id, self._restricted_dags, self._names, include_rows=self._include_rows
+            new_entries,
+            effects_by_id,
+            self._reader.restricted_dags,
+            self._names,
+            include_rows=self._include_rows,
         )
         for entry, row in rows:
             if row is not None:
@@ -177,8 +175,10 @@ class _DecisionReader:
         accounts_by_id = accounts.find_accounts({str(user["id"]) for _, user in responses if user})
         started_by = requesters.read_requesters([record for record, _ in responses]) if responses else {}
         for record, user in responses:
-            is_own = bool(user) and str(user["id"]) == str(self._user.get_id())
-            if record.dag_id in self._audited_dags or (is_own and record.dag_id in self._restricted_dags):
+            is_own = bool(user) and str(user["id"]) == self._reader.user_id
+            if record.dag_id in self._reader.audited_dags or (
+                is_own and record.dag_id in self._reader.restricted_dags
+            ):
                 account = accounts_by_id.get(str(user.get("id")))
                 if user:
                     self._unlogged_tasks.append((record.dag_id, record.task_id))
@@ -186,26 +186,19 @@ class _DecisionReader:
                 requester = started_by.get(record.ti_id, {}).get("username", record.started_by)
                 yield decisions.build_row_from_record(record, username, requester, self._names)
 
-    def _authorize_dags(self, dag_ids: set[str]) -> None:
-        if new_dags := dag_ids - self._checked_dags:
-            audited_dags, restricted_dags = reading.find_audited_and_restricted_dags(self._user, new_dags)
-            self._checked_dags |= new_dags
-            self._audited_dags |= audited_dags
-            self._restricted_dags |= restricted_dags
-
     def add_about_sheet(self, book: _workbook.AuditWorkbook, filters: RequestFilters) -> None:
         about = {
             **vars(filters),
             "search": filters.text,
             "dag_id_contains": filters.dag,
-            "user": self._username,
+            "user": self._reader.username,
             "oldest": read_oldest_entry_time(),
             "requests": self._request_count,
             "undecided": self._undecided_count,
         }
         warnings = [
-            reading.describe_restricted_dags(self._restricted_dags),
+            reading.describe_restricted_dags(self._reader.restricted_dags),
             *reading.describe_unreadable_entries(self._unreadable_entries),
-            *decisions.find_export_gaps(self._user, filters, self._unlogged_tasks),
+            *decisions.find_export_gaps(self._reader, filters, self._unlogged_tasks),
         ]
         book.add_about_sheet(about, [text for text in warnings if text])

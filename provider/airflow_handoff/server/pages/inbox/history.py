@@ -50,6 +50,7 @@ from airflow_handoff.server.services.audit import (
     snapshots,
 )
 from airflow_handoff.server.services.audit.history import ClosedRequest
+from airflow_handoff.server.services.audit.readers import Reader
 from airflow_handoff.server.services.audit.requests import RecordedRequest
 from airflow_handoff.server.services.audit.round_entries import find_revised_rejections
 from airflow_handoff.server.services.audit.snapshots import from_stored_file
@@ -119,10 +120,11 @@ def find_history_url(request: Request) -> str | None:
 
 def render_record_page(request: Request, task_key: TaskKey, user: BaseUser) -> Response:
     """Render everything that the audit log has about a task instance's requests."""
+    reader = Reader(user)
     may_read = apiserver.may_access(user, "GET", "HITL_DETAIL", task_key.dag_id)
-    if not (may_read or reading.filter_deleted_dags(user, {task_key.dag_id})):
+    if not (may_read or reader.filter_deleted_dags({task_key.dag_id})):
         raise ApiError(403, NO_ACCESS)
-    if not (recorded_requests := history.read_recorded_requests(user, task_key)):
+    if not (recorded_requests := history.read_recorded_requests(reader, task_key)):
         raise ApiError(404, "There is no record of this request. It may have been deleted.")
     current_record = records.read_request(*task_key)
     if current_record and _will_continue(current_record):
@@ -136,7 +138,7 @@ def render_record_page(request: Request, task_key: TaskKey, user: BaseUser) -> R
         current_url = build_page_url(request, current_record)
     names = DisplayNames(user)
     formats = read_browser_formats(request)
-    reader = FileReader()
+    files = FileReader()
     return render_page(
         request,
         "record.html",
@@ -146,7 +148,7 @@ def render_record_page(request: Request, task_key: TaskKey, user: BaseUser) -> R
         names=names,
         sections=[
             _summarize_request(ClosedRequest(recorded, recorded.entries[-1].logged_at), names)
-            | _build_record_details(recorded, restricted_user, formats, current_record, reader)
+            | _build_record_details(recorded, restricted_user, formats, current_record, files)
             for recorded in recorded_requests
         ],
         current=current_url,

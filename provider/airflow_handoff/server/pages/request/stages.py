@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries
 from airflow_handoff._schema.keys import Event
-from airflow_handoff._store import inbox, records, stages, xcoms
+from airflow_handoff._store import attempts, inbox, records, stages, xcoms
 from airflow_handoff._store.records import RequestRecord, RequestRow, TaskKey
 from airflow_handoff._utils.text import format_count_with_noun
 from airflow_handoff.hitl.fields import Formats
@@ -173,7 +173,8 @@ def describe_earlier_stages(record: RequestRecord, recipient: Respondent) -> lis
 
 def _may_include_in_messages(task_key: TaskKey) -> bool:
     """Return whether a closed request is known to have no result that its own messages withheld."""
-    last_entries = reading.read_entries(task_key, Event.OUTCOME, limit=1_000)[-1:]
+    since = attempts.read_run_creation_time(task_key.dag_id, task_key.run_id)  # Both IDs can be reused.
+    last_entries = reading.read_entries(task_key, Event.OUTCOME, since=since, limit=1_000)[-1:]
     outcome = last_entries[0].details if last_entries else None
     if not isinstance(outcome, entries.Outcome) or (snapshot := outcome.question) is None:
         return False

@@ -9,7 +9,6 @@ from collections import Counter
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, cast
 
-from airflow_handoff._airflow.permissions import filter_permitted_dags
 from airflow_handoff._schema import entries
 from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import history
@@ -29,6 +28,7 @@ from airflow_handoff.server.models import Audit, AuditDecision
 from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.audit import corrected_cells, effects, reading, snapshots
 from airflow_handoff.server.services.audit.effects import Effect
+from airflow_handoff.server.services.audit.readers import Reader
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users.display_names import DisplayNames
 
@@ -63,20 +63,16 @@ class DecisionRow(reading.AuditFields, total=False):
 
 def read_decisions(user: BaseUser, query: reading.AuditQuery) -> Audit:
     """List one page of decisions."""
-    log_entries, page = reading.read_visible_page(user, query, effects.EVENTS)
-    page.user = str(user.get_name())
+    reader = Reader(user)
+    log_entries, page = reading.read_visible_page(reader, query, effects.EVENTS)
+    page.user = reader.username
     page.oldest = history.read_oldest_entry_time()
-    restricted_dags: set[str] = set()
-    if query.rows:
-        _, restricted_dags = reading.find_audited_and_restricted_dags(
-            user, {entry.dag_id or "" for entry in log_entries}
-        )
     row_count = 0
     page_entries = []
     decisions = iter_decision_rows(
         log_entries,
         effects.read_effects(log_entries),
-        restricted_dags,
+        reader.restricted_dags,
         DisplayNames(),
         include_rows=query.rows,
     )
@@ -91,26 +87,26 @@ def read_decisions(user: BaseUser, query: reading.AuditQuery) -> Audit:
             break
     page.incomplete = reading.describe_unreadable_entries(page_entries)
     if query.cursor is None and not query.offset:
-        page.incomplete += find_export_gaps(user, query.filters)
+        page.incomplete += find_export_gaps(reader, query.filters)
     return page
 
 
 def find_export_gaps(
-    user: BaseUser, filters: RequestFilters, listed: Iterable[tuple[str, str]] = ()
+    reader: Reader, filters: RequestFilters, listed: Iterable[tuple[str, str]] = ()
 ) -> list[str]:
     """Describe the decisions that the export cannot list. Filters by text and approver do not apply.
 
     :param listed: The Dag and the task of each answer that it has taken from a HITL row.
     """
     messages = []
-    unrecorded_counts = Counter(history.count_unrecorded_answers(filters)) - Counter(listed)
-    audited_dags = filter_permitted_dags(
-        user, {dag_id for dag_id, _ in unrecorded_counts}, ("GET", "AUDIT_LOG")
+    unrecorded_counts = Counter(history.count_unrecorded_answers(reader.restrict_filters(filters))) - Counter(
+        listed
     )
+    reader.authorize_dags({dag_id for dag_id, _ in unrecorded_counts})
     tasks = [
         f"{dag_id}/{task_id} ({count:,})"
         for (dag_id, task_id), count in unrecorded_counts.items()
-        if dag_id in audited_dags
+        if dag_id in reader.audited_dags
     ]
     if tasks:
         task_names = reading.summarize_names(tasks, "tasks")

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from airflow_handoff._schema.entries import AboutRequest, Unreadable
 from airflow_handoff._schema.keys import Event
@@ -15,6 +15,7 @@ from airflow_handoff._store.audit_log import AnyLogEntry
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff._store.search_scope import narrow_search
 from airflow_handoff.server.services.audit import reading
+from airflow_handoff.server.services.audit.readers import Reader
 from airflow_handoff.server.services.audit.requests import (
     RecordedRequest,
     get_attempt_id,
@@ -22,9 +23,6 @@ from airflow_handoff.server.services.audit.requests import (
     read_known_requests,
 )
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
-
-if TYPE_CHECKING:
-    from airflow_handoff._store.airflow_types import BaseUser
 
 #: Counting stops here, because an exact count would scan the whole audit log.
 MAX_COUNT = 200
@@ -60,16 +58,16 @@ class HistoryPage(NamedTuple):
 
 
 def list_closed_requests(
-    user: BaseUser, filters: inbox.RequestFilters, order: inbox.Order, limit: int, offset: int
+    reader: Reader, filters: inbox.RequestFilters, order: inbox.Order, limit: int, offset: int
 ) -> HistoryPage:
-    """List the closed requests that *user* may read."""
+    """List the closed requests that *reader* may read."""
     count_limit = max(MAX_COUNT, offset + limit)
-    filters = narrow_search(filters)
+    filters = narrow_search(reader.restrict_filters(filters))
     keys = _read_closed_keys(filters, order, count_limit + 1)
     dag_ids = {key.dag_id for key in keys}
-    if reading.filter_listed_dags(user, dag_ids) != dag_ids:
+    if reader.filter_listed_dags(dag_ids) != dag_ids:
         # Listing all Dags with requests is expensive, so it is done only for users with restricted access.
-        readable_filters = replace(filters, dag_ids=reading.filter_listed_dags(user, history.read_dag_ids()))
+        readable_filters = replace(filters, dag_ids=reader.filter_listed_dags(history.read_dag_ids()))
         keys = _read_closed_keys(readable_filters, order, count_limit + 1)
     page = keys[offset : offset + limit]
     by_attempt = _read_requests_by_attempt(page, _read_known_retries(page))
@@ -111,8 +109,9 @@ class ExportBatch(NamedTuple):
     task_entries: list[AnyLogEntry]
 
 
-def iter_export_batches(user: BaseUser, filters: inbox.RequestFilters) -> Iterator[ExportBatch]:
+def iter_export_batches(reader: Reader, filters: inbox.RequestFilters) -> Iterator[ExportBatch]:
     """Yield the requests that :func:`list_closed_requests` lists."""
+    filters = reader.restrict_filters(filters)
     # The attempt, Dag, run and task IDs of the exported requests that the next query returns again.
     exported_ids = set[tuple[object, ...]]()
     while True:
@@ -120,10 +119,10 @@ def iter_export_batches(user: BaseUser, filters: inbox.RequestFilters) -> Iterat
         keys = [key for key in keys if key[:4] not in exported_ids]
         if not keys:
             return
-        readable_dags = reading.filter_listed_dags(user, {key.dag_id for key in keys})
+        readable_dags = reader.filter_listed_dags({key.dag_id for key in keys})
         readable_keys = [key for key in keys if key.dag_id in readable_dags]
         for start in range(0, len(readable_keys), _REQUESTS_PER_BATCH):
-            yield _read_batch(readable_keys[start : start + _REQUESTS_PER_BATCH])
+            yield _read_batch(reader, readable_keys[start : start + _REQUESTS_PER_BATCH])
         if len(keys) < _KEYS_PER_QUERY:
             return
         # The next batch starts at the same time, which other requests may share.
@@ -134,8 +133,9 @@ def iter_export_batches(user: BaseUser, filters: inbox.RequestFilters) -> Iterat
         filters = replace(filters, since=last_time)
 
 
-def _read_batch(keys: Sequence[history.ClosedRequestKey]) -> ExportBatch:
-    task_entries = audit_log.read_task_entries((key.task for key in keys), history.EVENTS)
+def _read_batch(reader: Reader, keys: Sequence[history.ClosedRequestKey]) -> ExportBatch:
+    tasks = (key.task for key in keys)
+    task_entries = audit_log.read_task_entries(tasks, history.EVENTS, reader.entry_conditions)
     by_task = defaultdict(list)
     for entry in task_entries:
         by_task[entry.task].append(entry)
@@ -174,12 +174,14 @@ def _is_damaged(entry: AnyLogEntry) -> bool:
     return isinstance(entry.details, Unreadable) and entry.details.ti_id is None
 
 
-def read_recorded_requests(user: BaseUser, task_key: TaskKey) -> list[RecordedRequest]:
-    """Return all recorded requests of a task instance that *user* may read, latest first."""
-    if not reading.filter_listed_dags(user, {task_key.dag_id}):
+def read_recorded_requests(reader: Reader, task_key: TaskKey) -> list[RecordedRequest]:
+    """Return all recorded requests of a task instance that *reader* may read, latest first."""
+    if not reader.filter_listed_dags({task_key.dag_id}):
         return []
     # After a run is deleted, only the entries themselves record their iteration.
-    log_entries = reading.read_entries(task_key._replace(iteration=None), *history.EVENTS, limit=5_000)
+    log_entries = reading.read_entries(
+        task_key._replace(iteration=None), *history.EVENTS, where=reader.entry_conditions, limit=5_000
+    )
     by_attempt = map_attempts_to_requests(log_entries, read_known_requests({task_key[:4]}))
     latest_ids = dict.fromkeys(by_attempt[get_attempt_id(entry)].ti_id for entry in log_entries)
     requests = [by_attempt[ti_id] for ti_id in reversed(latest_ids)]

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import functools
 import re
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, TypedDict
 
 from pydantic import BaseModel, Field, field_validator
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._airflow.permissions import filter_permitted_dags
 from airflow_handoff._schema import entries, keys
 from airflow_handoff._store import audit_log, dags, history
 from airflow_handoff._store.audit_log import AnyLogEntry, D, LogEntry
@@ -23,7 +22,7 @@ from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Audit, AuditEntry, StoredEntries, StoredEntry
 from airflow_handoff.server.services.audit import snapshots
-from airflow_handoff.server.services.users.identity import require_session
+from airflow_handoff.server.services.audit.readers import Reader
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
@@ -32,6 +31,10 @@ ANSWER = keys.Event.ANSWER
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND = timedelta(microseconds=1)
 _NO_ANSWER = entries.Answer()
+_DELETED_DAGS_MESSAGE = (
+    "Reading a deleted Dag's entries requires permission to read the audit log of all Dags. With teams, that "
+    "means every team, and from Airflow 3.4 also the AUDIT_LOGS_ALL permission."
+)
 
 
 class AuditFields(TypedDict):
@@ -129,7 +132,7 @@ def describe_unreadable_entry(entry: LogEntry[entries.Unreadable]) -> str:
 
 def read_answers(user: BaseUser, query: AuditQuery) -> Audit:
     """List answers."""
-    log_entries, page = read_visible_page(user, query, (ANSWER,))
+    log_entries, page = read_visible_page(Reader(user), query, (ANSWER,))
     page.entries = [AuditEntry(**extract_audit_fields(entry)) for entry in log_entries]
     page.incomplete = describe_unreadable_entries(log_entries)
     return page
@@ -140,20 +143,21 @@ def read_backup_page(user: BaseUser, dag_id: str | None, cursor: int, limit: int
 
     :raises ApiError: If the user may not read those of a Dag, because the backup would lack decisions.
     """
+    reader = Reader(user)
     requires_dag = dag_id is None and not apiserver.may_read_entries_without_dag(user)
-    rows = audit_log.read_raw_entries(dag_id, cursor, limit + 1, requires_dag=requires_dag)
+    conditions = reader.entry_conditions
+    rows = audit_log.read_raw_entries(dag_id, cursor, limit + 1, requires_dag=requires_dag, where=conditions)
     page = rows[:limit]
-    # Unlike ``filter_permitted_dags``, this also covers deleted Dags.
     for checked_dag_id in {dag_id, *(row["dag_id"] for row in page)}:
         if not apiserver.may_access(user, "GET", "AUDIT_LOG", checked_dag_id):
             scope = "all Dags" if dag_id is None else f"the Dag {dag_id}"
-            raise ApiError(
-                403,
-                f"A backup requires permission to read the audit log of {scope}. With teams, a deleted Dag "
-                "also requires Airflow's AUDIT_LOGS_ALL permission.",
-            )
+            raise ApiError(403, f"A backup requires permission to read the audit log of {scope}.")
+    if dag_id is not None and not (reader.may_read_deleted_dags or dags.filter_existing_dags([dag_id])):
+        raise ApiError(403, f"There is no Dag {dag_id}. {_DELETED_DAGS_MESSAGE}")
     next_cursor = page[-1]["id"] if len(rows) > limit else None
     incomplete = []
+    if conditions and next_cursor is None and history.has_hidden_entries(dag_id, conditions):
+        incomplete.append(f"The entries of deleted Dags are missing. {_DELETED_DAGS_MESSAGE}")
     if requires_dag and history.has_entries_without_dag():
         incomplete.append(
             "Entries that belong to no Dag, such as delegations and link revocations, are missing. They "
@@ -164,24 +168,24 @@ def read_backup_page(user: BaseUser, dag_id: str | None, cursor: int, limit: int
 
 
 def read_visible_page(
-    user: BaseUser, query: AuditQuery, events: Sequence[str]
+    reader: Reader, query: AuditQuery, events: Sequence[str]
 ) -> tuple[list[AnyLogEntry], Audit]:
     """Read a page of entries. Without audit log permission on a Dag, callers see only their own.
 
     :returns: The entries, and a response to add them to.
     """
-    username = str(user.get_name())
     after = _parse_cursor(query.cursor)
     since = _convert_to_utc(query.since, "since")
     until = _convert_to_utc(query.until, "until")
     if since and until and until < since:
         raise ApiError(400, "until must not be earlier than since.")
-    if query.search and not apiserver.may_access(user, "GET", "HITL_DETAIL", query.dag_id):
+    if query.search and not apiserver.may_access(reader.user, "GET", "HITL_DETAIL", query.dag_id):
         raise ApiError(403, "Searching requires permission to read requests.")
+    search_filters = RequestFilters(dag=query.dag_id_contains, text=query.search)
     read_page = functools.partial(
         audit_log.read_entries,
         events,
-        where=history.build_entry_conditions(RequestFilters(dag=query.dag_id_contains, text=query.search)),
+        where=[*history.build_entry_conditions(search_filters), *reader.entry_conditions],
         run_id=query.run_id,
         task_id=query.task_id,
         iteration=query.iteration,
@@ -194,60 +198,32 @@ def read_visible_page(
     if after and query.dag_id is None:
         # Listing the Dags scans all answers. Authorize only this page's, so that an export takes linear time.
         log_entries = read_page(dag_ids=None)
-        dag_ids, restricted_dags = find_audited_and_restricted_dags(
-            user, {entry.dag_id or "" for entry in log_entries}
-        )
+        reader.authorize_dags({entry.dag_id or "" for entry in log_entries})
     else:
-        candidate_dags = {query.dag_id} if query.dag_id is not None else audit_log.read_audited_dags(events)
-        dag_ids, restricted_dags = find_audited_and_restricted_dags(user, candidate_dags)
-        if query.dag_id is not None and not (dag_ids or restricted_dags):
+        reader.authorize_dags(audit_log.read_audited_dags(events) if query.dag_id is None else {query.dag_id})
+        if query.dag_id is not None and not _is_known_and_readable(reader, query.dag_id):
             raise ApiError(403, f"You do not have permission to read Dag {query.dag_id}.")
-        log_entries = read_page(dag_ids=sorted(dag_ids), own_entries=(username, sorted(restricted_dags)))
+        own_entries = (entries.User(id=reader.user_id, name=reader.username), sorted(reader.restricted_dags))
+        log_entries = read_page(dag_ids=sorted(reader.audited_dags), own_entries=own_entries)
     page = log_entries[: query.limit]
     response = Audit(
         entries=[],
         full=query.full,
         next_offset=None,
         next_cursor=None,
-        withheld=describe_restricted_dags(restricted_dags),
+        withheld=describe_restricted_dags(reader.restricted_dags),
     )
     if len(log_entries) > query.limit:
         response.next_cursor = build_next_cursor(page[-1])
         if not after:
             response.next_offset = query.offset + query.limit
-    return filter_visible_entries(page, username, dag_ids, restricted_dags), response
+    return list(filter(reader.may_export, page)), response
 
 
-def filter_deleted_dags(user: BaseUser, dag_ids: set[str]) -> set[str]:
-    """Return the deleted Dags among *dag_ids* that have entries, and that *user* may back up."""
-    missing_ids = dag_ids - dags.filter_existing_dags(dag_ids) if dag_ids else set()
-    return {
-        dag_id
-        for dag_id in missing_ids
-        if apiserver.may_access(user, "GET", "AUDIT_LOG", dag_id)
-        and audit_log.read_raw_entries(dag_id, 0, limit=1)
-    }
-
-
-def filter_listed_dags(user: BaseUser, dag_ids: set[str]) -> set[str]:
-    """Return the Dags whose closed requests *user* may read."""
-    readable_ids = filter_permitted_dags(user, dag_ids, ("GET", "HITL_DETAIL"))
-    return readable_ids | filter_deleted_dags(user, dag_ids - readable_ids)
-
-
-def filter_visible_entries(
-    log_entries: Iterable[AnyLogEntry],
-    username: str,
-    audited_dags: Container[str],
-    restricted_dags: Container[str],
-) -> list[AnyLogEntry]:
-    """Return all entries of *audited_dags*, and only the user's own entries of *restricted_dags*."""
-    return [
-        entry
-        for entry in log_entries
-        if entry.dag_id in audited_dags
-        or (entry.dag_id in restricted_dags and entry.owner == username and entry.event != keys.Event.OUTCOME)
-    ]
+def _is_known_and_readable(reader: Reader, dag_id: str) -> bool:
+    if dag_id not in reader.audited_dags | reader.restricted_dags:
+        return False
+    return bool(dags.filter_existing_dags([dag_id]) or audit_log.read_raw_entries(dag_id, 0, limit=1))
 
 
 def build_next_cursor(entry: AnyLogEntry) -> str:
@@ -260,16 +236,6 @@ def _parse_cursor(cursor: str | None) -> tuple[datetime, int] | None:
         return None
     microseconds, entry_id = map(int, cursor.split("-"))
     return _EPOCH + microseconds * _MICROSECOND, entry_id
-
-
-def find_audited_and_restricted_dags(user: BaseUser, dag_ids: set[str]) -> tuple[set[str], set[str]]:
-    """Split the readable Dags into those with and without audit log permission."""
-    audited_dags = filter_permitted_dags(user, dag_ids, ("GET", "AUDIT_LOG"))
-    restricted_dags = filter_permitted_dags(user, dag_ids - audited_dags)
-    audited_dags |= filter_deleted_dags(user, dag_ids - audited_dags - restricted_dags)
-    if audited_dags != dag_ids:
-        require_session(user)
-    return audited_dags, restricted_dags
 
 
 def describe_restricted_dags(dag_ids: set[str]) -> str | None:
