@@ -8,7 +8,7 @@ from tests.system.restored import FIXTURES, database, unpause
 from tests.upgrade_fixtures.v0_8_0.record import answer_question
 from tests.upgrade_fixtures.v0_13_0.record import SIGNED, build_stack
 
-pytestmark = pytest.mark.journey
+pytestmark = pytest.mark.full
 
 
 @pytest.fixture(scope="module")

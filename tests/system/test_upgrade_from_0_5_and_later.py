@@ -20,15 +20,16 @@ from tests.upgrade_fixtures.v0_9_0.record import CORRECTED
 from tests.upgrade_fixtures.v0_11_0.record import reserve_next_request
 from tests.upgrade_fixtures.v0_12_0 import record as v0_12_0
 from tests.upgrade_fixtures.v0_13_0 import record as v0_13_0
+from tests.upgrade_fixtures.v0_14_0 import record as v0_14_0
 
 pytestmark = pytest.mark.journey
 
 #: What Ada decides about the invoices of each conversation.
 DECISIONS = {"A": "Approve", "B": "Reject", "C": "Approve"}
-EARLIER_RELEASES = ("0.12.0", "0.11.0", "0.10.0", "0.9.0", "0.8.0", "0.7.0", "0.6.0", "0.5.0")
+EARLIER_RELEASES = ("0.13.0", "0.12.0", "0.11.0", "0.10.0", "0.9.0", "0.8.0", "0.7.0", "0.6.0", "0.5.0")
 
 
-@pytest.fixture(scope="module", params=["0.13.0", *mark_full(*EARLIER_RELEASES)])
+@pytest.fixture(scope="module", params=["0.14.0", *mark_full(*EARLIER_RELEASES)])
 def release(request):
     """The version that recorded the requests. CI has the latest one."""
     return request.param
@@ -48,7 +49,7 @@ def upgraded(release, mail_server, tmp_path_factory):
     folder_name = "v0_7_0" if release in ("0.5.0", "0.6.0") else "v" + release.replace(".", "_")
     bundles = FIXTURES / folder_name / "bundles"
     env = build_smtp_environment(mail_server[0])
-    build_stack = v0_13_0.build_stack if release == "0.13.0" else v0_12_0.build_stack
+    build_stack = {"0.14.0": v0_14_0, "0.13.0": v0_13_0}.get(release, v0_12_0).build_stack
     with database(release, folder) as url, build_stack(folder, url, bundles, **env) as stack:
         stack.wait_dag("results")
         unpause(stack, "results")

@@ -111,7 +111,9 @@ def test_states_of_waiting_tasks(rows: Rows) -> None:
         check_state(stored)
 
 
-@pytest.mark.parametrize("release", ["0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0", "0.12.0", "0.13.0"])
+@pytest.mark.parametrize(
+    "release", ["0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0", "0.12.0", "0.13.0", "0.14.0"]
+)
 def test_states_since_0_7_0(release: str) -> None:
     """They add the task's rules, the times of reminders, sums and failed deliveries."""
     rows = json.loads((FIXTURES / f"{release}.json").read_text())["tables"]["task_instance"]
