@@ -187,6 +187,26 @@ def test_an_overdue_orphan_is_adopted_unless_its_timeout_would_approve(
     assert (run.state("review") == "scheduled") == is_adopted
 
 
+@pytest.mark.parametrize("is_adopted", [True, False])
+def test_worker_of_a_stopped_scheduler_may_start_an_adopted_request_first(
+    airflow, start_scheduler, is_adopted
+):
+    """The successor's worker is then refused, and reports a failure."""
+    run = Review(airflow, "Pay")
+    vote(run, "ada")
+    successor = replace_scheduler(run, start_scheduler) if is_adopted else start_scheduler()
+    ti = Scheduler(run).queue(successor.job.id)
+    with create_session() as session:
+        session.get(TaskInstance, ti.id).state = "running"
+    (executor,) = successor.job.executors
+    executor.fail(executor.get_task_key(ti) if hasattr(executor, "get_task_key") else ti.key)
+    successor.read_reports()
+    assert bool(executor.get_event_buffer()) != is_adopted
+    airflow.execute(ti)
+    airflow.advance(run.dag_id)
+    assert run.paid == ["Pay"]
+
+
 def test_airflow_resets_an_orphan_that_has_started_or_belongs_to_another_provider(airflow, start_scheduler):
     started = Review(airflow, "Pay")
     vote(started, "ada")

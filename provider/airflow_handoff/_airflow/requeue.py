@@ -44,11 +44,14 @@ class Requeuer:
         self._pauses: list[_Pause] = []
         #: By the ID and the last heartbeat of a task instance, which changes if the task starts.
         self._first_failures: dict[tuple[Any, datetime | None], datetime] = {}
+        #: When each task instance was adopted. A worker of the stopped scheduler may still start it.
+        self._adoptions: dict[Any, datetime] = {}
 
     def process_events(self, executor: Any, job_id: int) -> None:
         """Remove the executor's reports about failed starts, and schedule the tasks whose pause is over."""
         if any(state == "failed" for state, _ in executor.event_buffer.values()):
             self._take_failed_starts(executor, job_id)
+            self._take_second_starts(executor)
         if self._pauses:
             self._end_pauses()
 
@@ -63,6 +66,7 @@ class Requeuer:
         except Exception:
             log.exception("Could not check for requests that a stopped scheduler had queued.")
             return refused
+        self._adoptions |= dict.fromkeys(adopted, utcnow())
         return [ti for ti in refused if ti.id not in adopted]
 
     def excuses_stuck(self, ti_id: Any) -> bool:
@@ -81,8 +85,7 @@ class Requeuer:
 
         paused = []
         for ti, kwargs in resumed_tasks.read_queued(job_id):
-            # Since Airflow 3.4, an executor can use the ID as its key.
-            key = executor.get_task_key(ti) if hasattr(executor, "get_task_key") else ti.key
+            key = _get_task_key(executor, ti)
             state, _ = executor.event_buffer.get(key, (None, None))
             # If the executor has the task, the report is about the process before it.
             if state == "failed" and not executor.has_task(ti) and self._pause_request(ti, kwargs):
@@ -91,6 +94,22 @@ class Requeuer:
         if keeps_failed_pods(executor):
             for ti in paused:
                 executor.revoke_task(ti=ti)
+
+    def _take_second_starts(self, executor: Any) -> None:
+        """Remove the report of a worker that was refused because the stopped scheduler's came first.
+
+        If it was the running task that died instead, Airflow notices the missing heartbeat.
+        """
+        from airflow_handoff._store import resumed_tasks
+
+        oldest = utcnow() - 2 * MAX_DURATION
+        self._adoptions = {ti_id: since for ti_id, since in self._adoptions.items() if since > oldest}
+        for ti in resumed_tasks.read_running_among(list(self._adoptions)) if self._adoptions else ():
+            key = _get_task_key(executor, ti)
+            if executor.event_buffer.get(key, (None, None))[0] == "failed":
+                log.warning("Another worker has started %s. Handoff lets it continue.", ti)
+                del executor.event_buffer[key]
+                del self._adoptions[ti.id]
 
     def _pause_request(self, ti: Any, kwargs: Any, *, is_orphan: bool = False) -> bool:
         """Begin the pause of a task instance. Return ``False`` to leave it to Airflow."""
@@ -121,6 +140,11 @@ class Requeuer:
         for pause in [pause for pause in self._pauses if pause.ends_at <= now]:
             resumed_tasks.schedule_again(pause.ti_id, pause.queued_at, now)
             self._pauses.remove(pause)
+
+
+def _get_task_key(executor: Any, ti: Any) -> Any:
+    """Since Airflow 3.4, an executor can use the ID as its key."""
+    return executor.get_task_key(ti) if hasattr(executor, "get_task_key") else ti.key
 
 
 def wrap_scheduler() -> None:

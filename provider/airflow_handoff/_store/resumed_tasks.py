@@ -23,6 +23,13 @@ def read_queued_among(ti_ids: list[Any]) -> list[tuple[Any, Any]]:
     return _read_queued(TI.id.in_(ti_ids))
 
 
+def read_running_among(ti_ids: list[Any]) -> list[Any]:
+    """Return those of these task instances that a worker has started, detached."""
+    query = select(TI).options(defer(TI.next_kwargs), lazyload("*"))
+    with create_session(scoped=False) as session:
+        return list(session.scalars(query.where(TI.id.in_(ti_ids), TI.state == "running")))
+
+
 def _read_queued(condition: Any) -> list[tuple[Any, Any]]:
     query = select(TI, build_raw_kwargs_column()).options(defer(TI.next_kwargs), lazyload("*"))
     query = query.where(TI.state == "queued", condition, TI.next_method.is_not(None))
