@@ -180,9 +180,9 @@ _LEVEL_PREFIX_PATTERN = re.compile(
     r"(TRACE|DEBUG|INFO|NOTICE|WARN|WARNING|ERROR|SEVERE|FATAL|CRITICAL|CONFIG|FINE|FINER|FINEST)\b[\]:]?(?=\s|$)"
 )
 
-# How the Python SDK writes a record that it cannot send, as in a forked child. Before 0.4.1 it had no prefix.
+# How the Python SDK writes a record that it cannot send, as in a forked child.
 _SDK_RECORD_PATTERN = re.compile(
-    rb"(?:(?:DEBUG|INFO|WARNING|ERROR|CRITICAL) )?"
+    rb"(?:DEBUG|INFO|WARNING|ERROR|CRITICAL) "
     rb'(\{"timestamp": "[^"]{27}", "level": "\w+", "logger": "[^"]*", "event": )'
 )
 

@@ -208,12 +208,6 @@ class SupervisorSession:
         self._outgoing_frames = []
         return data
 
-    def break_off(self, reason: str) -> Violation:
-        """Record a violation that the caller detected, such as flooding or an untrusted peer."""
-        violation = Violation(reason, self._frame_decoder.offset)
-        self._record_violation(violation)
-        return violation
-
     def finish(self, exit_code: int | None = None) -> Outcome:
         """
         Return the outcome of the task after its process has exited.

@@ -263,16 +263,6 @@ def test_request_before_the_startup_details_is_a_violation() -> None:
     assert "before the startup details" in event.reason
 
 
-def test_caller_can_declare_a_violation_of_its_own() -> None:
-    """It ends the session like any other violation."""
-    session = supervisor()
-    violation = session.break_off("too many connections")
-    assert session.state is State.BROKEN
-    assert session.finish(None).failure == violation.reason == "too many connections"
-    assert session.break_off("again").reason == "again"
-    assert session.finish(None).failure == "too many connections"
-
-
 def test_channel_that_ends_inside_a_frame_is_a_violation() -> None:
     """A crash during a write is distinguished from a clean exit."""
     session = supervisor()

@@ -561,14 +561,6 @@ class TableControl(Control):
 class TextListControl(TableControl):
     """A list of texts that wrap, so that one line for each would not show where an item ends."""
 
-    def load_form_data(self, form_data: QueryParams) -> None:
-        """Also accept one item per line, which the pages and the unsent input of earlier releases have."""
-        if self.id not in form_data:
-            super().load_form_data(form_data)
-            return
-        lines = normalize_newlines(form_data[self.id]).split("\n")
-        self.fill([line.strip() for line in lines if line.strip()])
-
 
 def quote_texts(texts: Sequence[str]) -> str:
     """Format the content of a control for a message."""
@@ -668,16 +660,6 @@ class Form:
             control = create_control(
                 f"field-{index}", kind.format_label(name), kind, value, required=True, formats=formats
             )
-            if type(control) in (GroupControl, TableControl) and control.id in (form_data or ()):
-                # A page from an earlier version edits this field as JSON.
-                control = Control(
-                    control.id,
-                    control.label,
-                    FieldType({}, kind.nullable),
-                    value,
-                    required=True,
-                    formats=formats,
-                )
             control.is_comment = name == COMMENT
             control.description = spec.description or control.description
             if form_data is not None:
