@@ -5,7 +5,7 @@ from __future__ import annotations
 from abc import abstractmethod
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, TypedDict
+from typing import TYPE_CHECKING, Any, TypedDict, cast
 
 from airflow.sdk import BaseNotifier
 
@@ -32,6 +32,8 @@ if TYPE_CHECKING:
 HEARD = "handoff_heard"
 #: The context key for the set that becomes ``RequestState.slack_members``.
 SLACK_MEMBERS = "handoff_slack_members"
+#: The context key for the compiled templates, which all recipients share.
+_TEMPLATES = "handoff_templates"
 #: Errors whose message is safe to display and needs no traceback.
 EXPLAINED = (HandoffError, AirflowNotFoundException)
 _TO_ROUND_BRACKETS = str.maketrans("[]", "()")
@@ -360,9 +362,13 @@ class RequestNotifier(BaseNotifier):
     def _render_for_recipient(
         self, template: str, notification: Notification, context: Context, *, html: bool = False
     ) -> str:
-        env = self.get_template_env(dag=context.get("dag"))
-        env = env.overlay(autoescape=html, trim_blocks=True, lstrip_blocks=True)
-        return str(env.from_string(template).render({**context, "handoff": notification}))
+        compiled = cast("dict[str, Any]", context).setdefault(_TEMPLATES, {})
+        key = (type(self), template, html)
+        if key not in compiled:
+            env = self.get_template_env(dag=context.get("dag"))
+            env = env.overlay(autoescape=html, trim_blocks=True, lstrip_blocks=True)
+            compiled[key] = env.from_string(template)
+        return str(compiled[key].render({**context, "handoff": notification}))
 
     def _render_within_limit(self, notification: Notification, context: Context, max_chars: int) -> str:
         """Render the message in at most *max_chars* characters.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Unpack
 
 from airflow.sdk import BaseHook
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
 MAX_CHARS = 13_000
 #: Teams shows six buttons, and one of them opens the request.
 MAX_OPTIONS = 5
+_TRUNCATED = "This text is truncated. Open the request to read all of it."
 #: The query of a Workflows webhook.
 _URL_PARAMETERS = ("api-version", "sp", "sv", "sig")
 
@@ -40,46 +42,51 @@ class RequestTeamsMessage(RequestNotifier):
 
     def send(self, letter: Notification, subject: str, context: Context) -> None:
         """Post one card."""
+        for card in self._iter_shorter_cards(letter, subject, context):
+            if len(card) <= MAX_CHARS:
+                break
+        http.post_json(BaseHook.get_connection(letter.address), card.encode(), query=_URL_PARAMETERS)
+
+    def _iter_shorter_cards(self, letter: Notification, subject: str, context: Context) -> Iterator[str]:
+        """Yield the whole card, then one without long tables, and then ever shorter starts of its text."""
+        versions = [letter]
         if self.text == TEXT:
-            letter = letter.for_chat(MAX_CHARS)
-            if (
-                len(_build_card(subject, f"{letter.body_text}\n{letter.form_text}", links=[]))
-                > MAX_CHARS * 3 // 4
-            ):
-                letter = letter.summarized()
-        texts = [*letter.news, letter.body_text, letter.form_text, letter.omission]
+            unaligned = letter.for_chat(MAX_CHARS)
+            versions = [unaligned, unaligned.summarized()]
+        for version in versions:
+            text, facts = self._write_text(version, context)
+            links = _list_links(version)
+            yield _build_card(subject, [text, *facts], links)
+        max_chars = min(len(text), MAX_CHARS)
+        while max_chars := max_chars * 3 // 4:
+            yield _build_card(subject, [truncate_at_word(text, max_chars), _TRUNCATED, *facts], links[-1:])
+
+    def _write_text(self, letter: Notification, context: Context) -> tuple[str, list[str]]:
+        """Return the text, and the lines after it, which are never cut."""
+        warning = build_forwarding_warning(letter.signed)
+        if self.text != TEXT:
+            return self._render_for_recipient(self.text, letter, context), [*warning]
         facts = [letter.byline]
         if letter.deadline and letter.is_open:
             facts.append(f"Due {letter.due}. {letter.at_deadline}".strip())
-        if self.text != TEXT:
-            texts = [self._render_for_recipient(self.text, letter, context)]
-            facts = []
-        facts += build_forwarding_warning(letter.signed)
-        text = "\n\n".join(filter(None, texts))
-        max_text_chars = MAX_CHARS
-        has_options = len(letter.option_links) <= MAX_OPTIONS and not letter.omission
-        links = list(letter.option_links.items()) if has_options else []
-        page_label = "Review request" if letter.is_open else "View request"
-        links.append((page_label, letter.link))
-
-        while True:
-            lines = [truncate_at_word(text, max_text_chars)]
-            if len(text) > max_text_chars:
-                lines.append("This text is truncated. Open the request to read all of it.")
-            body = _build_card(subject, "\n".join([*lines, *facts]), links)
-            if len(body) <= MAX_CHARS or max_text_chars <= 1:
-                break
-            max_text_chars = max_text_chars * 3 // 4
-            links = links[-1:]
-        http.post_json(BaseHook.get_connection(letter.address), body.encode(), query=_URL_PARAMETERS)
+        texts = [*letter.news, letter.body_text, letter.form_text, letter.omission]
+        return "\n\n".join(filter(None, texts)), [*facts, *warning]
 
 
-def _build_card(subject: str, text: str, links: list[tuple[str, str]]) -> str:
+def _list_links(letter: Notification) -> list[tuple[str, str]]:
+    """Return the label and the URL of each button. The last one opens the request."""
+    has_options = len(letter.option_links) <= MAX_OPTIONS and not letter.omission
+    option_links = letter.option_links.items() if has_options else ()
+    return [*option_links, ("Review request" if letter.is_open else "View request", letter.link)]
+
+
+def _build_card(subject: str, texts: list[str], links: list[tuple[str, str]]) -> str:
+    lines = "\n".join(texts).splitlines()
     title = _build_text_block(truncate_at_word(subject, max_chars=250), size="Large", weight="Bolder")
     card = {
         "type": "AdaptiveCard",
         "version": "1.4",
-        "body": [title, *(_build_text_block(_preserve_spaces(line)) for line in text.splitlines())],
+        "body": [title, *(_build_text_block(_preserve_spaces(line)) for line in lines)],
         "actions": [
             {"type": "Action.OpenUrl", "title": truncate_at_word(label, max_chars=75), "url": url}
             for label, url in links
