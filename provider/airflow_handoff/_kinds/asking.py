@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextvars
 from collections.abc import Sequence
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, cast
 
 from airflow_handoff._arguments.enforcement import drop_enforced_arguments
 from airflow_handoff._kinds.computed import Question
@@ -28,6 +28,9 @@ from airflow_handoff.hitl.question import Question as AskedQuestion
 from airflow_handoff.hitl.recovery import Call, assess_past_events
 from airflow_handoff.hitl.replay import QuestionRecord
 from airflow_handoff.hitl.state import RequestState
+
+if TYPE_CHECKING:
+    from airflow_handoff.operators.conversation import AskingFunctionOperator
 
 #: The conversation of the function that is running.
 CONVERSATION = contextvars.ContextVar[Conversation | None]("airflow_handoff_conversation", default=None)
@@ -89,7 +92,7 @@ class AskedContent(PlainContent):
 
     def _build_question_state(self, question: Question) -> RequestState:
         session = self.session
-        task: Any = session.task
+        task = cast("AskingFunctionOperator", session.task)
         overrides = question.get_given_fields()
         for name in ("assigned_users", "response_timeout"):
             if overrides[name] is None:

@@ -6,7 +6,7 @@ import json
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
+from typing import TYPE_CHECKING, Any, cast
 
 from airflow_handoff._kinds.content import PlainContent
 from airflow_handoff._request.approvers.assignees import parse_users
@@ -28,6 +28,9 @@ from airflow_handoff.hitl.delivery.callback import OnFatal, Post
 from airflow_handoff.hitl.fields import CANONICAL, rendering
 from airflow_handoff.hitl.question import APPROVE, REJECT, Answer, Question
 from airflow_handoff.hitl.state import CallbackSettings, RequestState
+
+if TYPE_CHECKING:
+    from airflow_handoff.operators.callback import ExternalCallbackOperator
 
 #: Appended to the request body. These strings are part of stored digests.
 _SYSTEM_ONLY_NOTE = "*Another system answers this, not a person.*"
@@ -65,7 +68,7 @@ class CallbackContent(PlainContent):
 
     def __init__(self, session: RequestSession, queue: EarlyCallbacks) -> None:
         super().__init__(session)
-        self.task: Any = session.task
+        self.task = cast("ExternalCallbackOperator", session.task)
         self.queue = queue
 
     def create_state(self, *, is_new_request: bool = False) -> RequestState:
