@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
@@ -17,7 +17,7 @@ from airflow_handoff._arguments.effective import (
     read_arguments,
 )
 from airflow_handoff._request.parsing import dagchecks, dagwarnings
-from airflow_handoff._request.parsing.arguments import is_literal
+from airflow_handoff._request.parsing.arguments import is_literal, to_string_list
 from airflow_handoff._request.policy import list_nested_values
 from airflow_handoff._schema import formats
 from airflow_handoff.compat.structure import (
@@ -34,6 +34,7 @@ from airflow_handoff.hitl.policy_fields import BRANCH
 if TYPE_CHECKING:
     from airflow_handoff.compat.structure import Operator
 
+RecordBuilder = Callable[["Operator"], task_rules.TaskRules]
 #: The arguments with which a policy admits or excludes users.
 _ELIGIBILITY_ARGUMENTS = ("allow_self_approval", "distinct_from", "escalation", "resolver")
 
@@ -122,11 +123,21 @@ def _add_rejection_rules(
     rules: task_rules.TaskRules, task: Operator, operator_args: Mapping[str, Any]
 ) -> task_rules.TaskRules:
     """Return the record with what a serialized Dag does not reveal about the effect of a rejection."""
-    unprotected_ids = dagwarnings.list_tasks_that_fail_rejections(task, operator_args)
-    return add_joins(msgspec.structs.replace(rules, unprotected_tasks=tuple(unprotected_ids)), task)
+    unstopped_ids = dagwarnings.list_unstopped_tasks(task, operator_args)
+    return _add_joins(msgspec.structs.replace(rules, unstopped_tasks=tuple(unstopped_ids)), task)
 
 
-def add_joins(rules: task_rules.TaskRules, task: Operator) -> task_rules.TaskRules:
+def build_summary_record(task: Operator) -> task_rules.TaskRules:
+    """Return the record of a summary."""
+    arguments = read_arguments(task, ("of", "on_reject"))
+    unknown = [name for name, value in arguments.items() if not is_literal(value)]
+    rules = task_rules.build_task_rules(arguments, unknown)
+    names = to_string_list(arguments["of"] or ()) if is_literal(arguments["of"]) else []
+    counted_ids = tuple(dagchecks.find_upstream_id(task, name) or name for name in names)
+    return _add_joins(msgspec.structs.replace(rules, counted_tasks=counted_ids), task)
+
+
+def _add_joins(rules: task_rules.TaskRules, task: Operator) -> task_rules.TaskRules:
     """Return the record of an approval or a summary with what it knows about the joins after it."""
     dag = task.get_dag()
     tasks = dag.tasks if dag else []
@@ -195,14 +206,18 @@ def _convert_results_to_templates(value: object) -> object:
 class _MappedRecord:
     """Becomes the record when Airflow serializes it as text, which is after the cluster policies."""
 
-    def __init__(self, task: MappedOperator) -> None:
+    def __init__(self, task: MappedOperator, build: RecordBuilder) -> None:
         self._task = task
+        self._build = build
 
     def __str__(self) -> str:
-        return build_record(self._task).serialize()
+        return self._build(self._task).serialize()
 
 
-def attach_record(task: MappedOperator) -> None:
+def attach_record(task: MappedOperator, build: RecordBuilder = build_record) -> None:
     """Give a mapped task its record. It has no custom fields, and its instances accept no extra argument."""
     default_args = task.partial_kwargs.get("default_args") or {}
-    task.partial_kwargs["default_args"] = {**default_args, task_rules.RECORD_FIELD: _MappedRecord(task)}
+    task.partial_kwargs["default_args"] = {
+        **default_args,
+        task_rules.RECORD_FIELD: _MappedRecord(task, build),
+    }

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from airflow_handoff._checks import arguments, joins, pulls, wiring
-from airflow_handoff._checks.tasks import Problems, RequestTask, read_request
+from airflow_handoff._checks import arguments, ignored_answers, joins, pulls, wiring
+from airflow_handoff._checks.tasks import Failure, Problems, RequestTask, read_request
 from airflow_handoff._request import conditions
 from airflow_handoff._request.errors import WiringError
 from airflow_handoff._request.parsing import dagwarnings
@@ -29,7 +29,10 @@ _CORRECTION_REMEDY = (
 
 
 class DagFinding(msgspec.Struct, frozen=True):
-    """A probable mistake in a Dag."""
+    """A probable mistake in a Dag.
+
+    :param fails_task: Whether it fails a task, unless the Dag silences it.
+    """
 
     name: str
     file: str
@@ -37,6 +40,7 @@ class DagFinding(msgspec.Struct, frozen=True):
     task_id: str
     message: str
     remedy: str
+    fails_task: bool = False
 
     def __str__(self) -> str:
         return f"{self.file}: {self.name}: {self.message} {self.remedy} [{self.dag_id}.{self.task_id}]"
@@ -61,7 +65,10 @@ class Check(msgspec.Struct, frozen=True):
         for task, message in problems:
             if not is_finding_ignored(task, self.name):
                 file = task.dag.fileloc if task.dag else ""
-                yield DagFinding(self.name, file, task.dag_id, task.task_id, message, self.remedy)
+                fails_task = isinstance(message, Failure)
+                yield DagFinding(
+                    self.name, file, task.dag_id, task.task_id, str(message), self.remedy, fails_task
+                )
 
 
 def _build_warning_check(name: str) -> Check:
@@ -74,7 +81,8 @@ def _build_warning_check(name: str) -> Check:
         if not warning.applies_to(request.task) or (warning.needs_mapped_task and request.is_standard):
             return
         if message := warning.describe(request.task, request.kind, request.arguments):
-            yield request.task, message
+            fails_task = warning.list_failing_tasks(request.task, request.arguments)
+            yield request.task, Failure(message) if fails_task else message
 
     return Check(name, warning.remedy, check_request)
 
@@ -110,7 +118,7 @@ CHECKS = (
         "ignored-answer",
         "Pass its output to that task, or use HITLBranchOperator, or ApprovalOperator without "
         '`on_reject="continue"`.',
-        wiring.find_ignored_answers,
+        ignored_answers.find_ignored_answers,
     ),
     Check(
         "never-asks",
@@ -219,7 +227,7 @@ def check_dag(dag: CheckedDag) -> list[DagFinding]:
     for request in dag.requests:
         for error in find_errors(request):
             message = f"{error.message} The task will fail."
-            findings.append(msgspec.structs.replace(error, message=message))
+            findings.append(msgspec.structs.replace(error, message=message, fails_task=True))
         findings += check_request(request)
     return list(dict.fromkeys(findings))
 
@@ -259,6 +267,14 @@ def fail_for_lost_correction(running_task: Operator) -> None:
     for task, message in wiring.find_uncorrected_inputs(request):
         if not is_finding_ignored(task, "uncorrected-input"):
             raise WiringError(f"{message} {_CORRECTION_REMEDY} Then clear {request.task_id} to ask again.")
+
+
+def find_work_after_reject(running_task: Operator) -> str | None:
+    """Return a task that would run after Reject in a ``HITLOperator``, although nothing reads the answer."""
+    request = _read_running_request(running_task)
+    if request is None or is_finding_ignored(request.task, "ignored-answer"):
+        return None
+    return ignored_answers.find_unwanted_task(request)
 
 
 def log_findings(running_task: Operator) -> None:

@@ -12,7 +12,7 @@ from airflow_handoff._request.downstream.expansion import build_index_matcher
 from airflow_handoff._request.parsing.arguments import is_literal, to_string_list
 from airflow_handoff.hitl.guards import forecast
 from airflow_handoff.hitl.guards.consequences import Consequences, OpenRequest
-from airflow_handoff.hitl.guards.evidence import InstanceDecision
+from airflow_handoff.hitl.guards.decisions import InstanceDecision
 from airflow_handoff.hitl.guards.graph import Graph
 from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.timeouts import TimeoutAction

@@ -48,8 +48,7 @@ def _describe_task(task: Operator) -> dict[str, Any]:
         "outlets": bool(task.outlets),
     }
     if hasattr(effective.get_operator_class(task), "_approval_summary"):
-        rules = record.add_joins(task_rules.build_task_rules({}), task)
-        fields[task_rules.RECORD_FIELD] = rules.serialize()
+        fields[task_rules.RECORD_FIELD] = record.build_summary_record(task).serialize()
     if isinstance(task, MappedOperator):
         fields |= {"_is_mapped": True, "_expand_input_attr": "input", "input": _describe_expand_input(task)}
     return fields
@@ -74,7 +73,7 @@ def _describe_request(request: RequestTask) -> dict[str, Any]:
     rules = record.add_structure(rules, request.task, request.kind, request.arguments)
     if request.is_standard:  # Its rejection never fails because of a later task.
         downstream_ids = tuple(request.task.get_flat_relative_ids(upstream=False))
-        rules = msgspec.structs.replace(rules, unprotected_tasks=(), intended_joins=downstream_ids)
+        rules = msgspec.structs.replace(rules, unstopped_tasks=(), intended_joins=downstream_ids)
     timeout = predict_timeout_action(request)
     can_end_unanswered = request.kind == "callback" or (timeout and not timeout.options)
     return {

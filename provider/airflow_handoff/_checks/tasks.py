@@ -28,6 +28,8 @@ if TYPE_CHECKING:
 #: The task that a finding is about, and one sentence.
 Problems = Iterator[tuple["Operator", str]]
 
+#: With these trigger rules, a task reports or cleans up.
+REPORTING_RULES = ("all_done", "all_done_setup_success", "all_failed", "all_skipped", "one_failed")
 _STANDARD_MODULE = "airflow.providers.standard.operators.hitl"
 _PROGRAM_MODULES = ("airflow_handoff.operators.runtime", "airflow_handoff._native.dags")
 _STANDARD_KINDS: dict[str, RequestKind] = {
@@ -53,6 +55,12 @@ _STARTING_METHODS = ("render_template_fields", "pre_execute", "execute")
 _ROUTING_METHODS = ("execute_complete", "skip", "skip_all_except", "do_branch", "process_trigger_event_error")
 #: Without a state and without options, only the run can tell.
 _UNKNOWN_ACTION = TimeoutAction()
+
+
+class Failure(str):
+    """The sentence of a finding that fails a task. Only ``ignore_findings`` silences it."""
+
+    __slots__ = ()
 
 
 class RequestTask:
@@ -162,6 +170,20 @@ def read_request(task: Operator) -> RequestTask | None:
     """Return a task with its arguments, if it is a HITL task."""
     kind = get_request_kind(effective.get_operator_class(task))
     return RequestTask(task, kind) if kind else None
+
+
+def does_work(task: Operator) -> bool:
+    """Return whether a task does more than to report, to clean up or to mark a place."""
+    return task.trigger_rule not in REPORTING_RULES and not task.inherits_from_empty_operator
+
+
+def passes_result_itself(request: RequestTask) -> bool:
+    """Return whether a request has outlets, or a hook that gets its result."""
+    task = request.task
+    partial_kwargs = getattr(task, "partial_kwargs", {})
+    hook = getattr(task, "_post_execute_hook", None) or partial_kwargs.get("post_execute")
+    has_method = any("post_execute" in vars(cls) for cls in code.list_custom_classes(request.operator_class))
+    return bool(task.outlets or hook or has_method)
 
 
 def list_inputs(task: Operator, names: tuple[str, ...] | None = None) -> list[Any]:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from airflow.sdk import BaseOperator
 
 from airflow_handoff._arguments.effective import get_enforced_arguments, get_operator_class
-from airflow_handoff._checks import code, pulls, tasks, templates
+from airflow_handoff._checks import pulls, tasks, templates
 from airflow_handoff._checks.tasks import Problems, RequestTask
 from airflow_handoff._request.parsing import dagchecks
 from airflow_handoff._request.parsing.arguments import is_literal
@@ -17,19 +17,14 @@ from airflow_handoff._schema.keys import DECISION_KEYS, DIFF, EXCLUDED, XCom
 from airflow_handoff._utils.text import abbreviate_names
 from airflow_handoff.compat.structure import MappedOperator, PlainXComArg
 from airflow_handoff.findings import is_finding_ignored
-from airflow_handoff.hitl.policy_fields import CONTINUE
-from airflow_handoff.hitl.question import REJECT
 
 if TYPE_CHECKING:
     from airflow_handoff._checks.prediction import CheckedDag
     from airflow_handoff.compat.structure import Operator
 
-_REFUSALS = frozenset({"reject", "rejected", "no", "deny", "decline", "cancel", "abort", "stop"})
 _FUNCTION_ARGUMENTS = ("op_args", "op_kwargs")
 #: The XComs that have every correction, or lead to it.
 _WHOLE_RESULT_KEYS = ("return_value", XCom.OUTCOME, DIFF, f"handoff_{DIFF}", EXCLUDED, f"handoff_{EXCLUDED}")
-#: With these trigger rules, a task reports or cleans up.
-_REPORTING_RULES = ("all_done", "all_done_setup_success", "all_failed", "all_skipped", "one_failed")
 
 
 def find_missing_outputs(dag: CheckedDag) -> Problems:
@@ -39,8 +34,11 @@ def find_missing_outputs(dag: CheckedDag) -> Problems:
     """
     for task, request in _list_unconnected_readers(dag):
         is_standard = not hasattr(get_operator_class(request), "_policy_arguments")
-        effect = f"does not wait for {request.task_id}" if is_standard else "will fail"
-        yield task, f"{task.task_id} {effect}, because it takes the operator {request.task_id} itself."
+        reason = f"because it takes the operator {request.task_id} itself"
+        if is_standard:
+            yield task, f"{task.task_id} does not wait for {request.task_id}, {reason}."
+        else:
+            yield task, tasks.Failure(f"{task.task_id} will fail, {reason}.")
 
 
 def _list_unconnected_readers(dag: CheckedDag) -> list[tuple[Operator, Operator]]:
@@ -62,7 +60,7 @@ def find_idle_approvals(dag: CheckedDag) -> Problems:
     other_ids = [
         task.task_id
         for task in dag.tasks
-        if task.task_id not in reviewed_ids and _does_work(task) and not tasks.is_request(task)
+        if task.task_id not in reviewed_ids and tasks.does_work(task) and not tasks.is_request(task)
     ]
     reported_ids = {request.task_id for _, request in _list_unconnected_readers(dag)}
     reported_ids.update(request_id for _, request_id in pulls.list_unconnected_pullers(dag))
@@ -73,10 +71,10 @@ def find_idle_approvals(dag: CheckedDag) -> Problems:
 
 def _is_final(request: RequestTask) -> bool:
     """Return whether only tasks that mark the end, report or clean up come after a request."""
-    if any(map(_does_work, request.task.downstream_list)):
+    if any(map(tasks.does_work, request.task.downstream_list)):
         return False
     return not any(
-        _does_work(task)
+        tasks.does_work(task)
         or task.outlets
         or tasks.is_request(task)
         or tasks.may_read_output(task, request.task_id)
@@ -95,10 +93,6 @@ def _report_idle_approval(request: RequestTask, other_ids: list[str]) -> Problem
         reason = f"is followed only by {child_names}" if children else "has no downstream task"
         names = abbreviate_names(other_ids, 3)
         yield request.task, f"{request.task_id} {reason}, so it does not hold back {names}."
-
-
-def _does_work(task: Operator) -> bool:
-    return task.trigger_rule not in _REPORTING_RULES and not task.inherits_from_empty_operator
 
 
 def find_constant_conditions(request: RequestTask) -> Problems:
@@ -138,7 +132,7 @@ def find_uncorrected_inputs(request: RequestTask) -> Problems:
     readers = _list_readers(request)
     later_tasks = request.task.get_flat_relatives(upstream=False)
     is_intended = any(is_finding_ignored(task, "uncorrected-input") for task in later_tasks)
-    is_lost = not (readers or is_intended or _passes_result_itself(request))
+    is_lost = not (readers or is_intended or tasks.passes_result_itself(request))
     served_ids = {task.task_id for task in readers}
     served_ids = served_ids.union(*(task.get_flat_relative_ids(upstream=False) for task in readers))
     input_ids = _find_input_ids(request.task)
@@ -148,13 +142,13 @@ def find_uncorrected_inputs(request: RequestTask) -> Problems:
     workers = []
     for name in unvisited:
         task = request.dag.task_dict[name]
-        if name in served_ids or task.trigger_rule in _REPORTING_RULES:
+        if name in served_ids or task.trigger_rule in tasks.REPORTING_RULES:
             continue
         if input_ids & _find_input_ids(task):
             takers.append(task)
             continue
         only_asks = tasks.is_request(task) and not task.operator_name.startswith("@")
-        if _does_work(task) and not only_asks:
+        if tasks.does_work(task) and not only_asks:
             workers.append(task)
         unvisited += sorted(task.downstream_task_ids.difference(unvisited))
     for task in takers:
@@ -169,7 +163,7 @@ def find_uncorrected_inputs(request: RequestTask) -> Problems:
 
 def may_pass_on_result(request: RequestTask) -> bool:
     """Return whether anything can read the result of a request."""
-    return bool(_list_readers(request)) or _passes_result_itself(request)
+    return bool(_list_readers(request)) or tasks.passes_result_itself(request)
 
 
 def _list_readers(request: RequestTask) -> list[Operator]:
@@ -203,15 +197,6 @@ def _list_changed_names(request: RequestTask) -> list[str]:
     return names if names and request.operator_class._has_independent_keys(function) else []
 
 
-def _passes_result_itself(request: RequestTask) -> bool:
-    task = request.task
-    hook = getattr(task, "_post_execute_hook", None) or getattr(task, "partial_kwargs", {}).get(
-        "post_execute"
-    )
-    has_method = any("post_execute" in vars(cls) for cls in code.list_custom_classes(request.operator_class))
-    return bool(task.outlets or hook or has_method)
-
-
 def _find_input_ids(task: Operator) -> set[str]:
     """Return the tasks whose results a task takes, as arguments of its function if it has one."""
     values = [value for value in tasks.list_inputs(task, _FUNCTION_ARGUMENTS) if value is not None]
@@ -220,35 +205,6 @@ def _find_input_ids(task: Operator) -> set[str]:
     pulled_in_code = (summary.pulled for summary in tasks.summarize_task_code(task))
     task_ids = task.dag.task_dict.keys() if task.dag else set()
     return tasks.find_source_ids(values).union(*pulled_ids, *(texts & task_ids for texts in pulled_in_code))
-
-
-def find_ignored_answers(request: RequestTask) -> Problems:
-    """A request continues after an option such as Reject, but no later task reads the answer or branches."""
-    if request.has_custom_routing:
-        return
-    refusals = _list_continuing_refusals(request)
-    children = sorted(
-        task.task_id for task in request.task.downstream_list if task.trigger_rule not in _REPORTING_RULES
-    )
-    if not refusals or not children:
-        return
-    later_tasks = request.task.get_flat_relatives(upstream=False)
-    for task in later_tasks:
-        can_branch = task.inherits_from_skipmixin or task.task_type == "LoopGateOperator"
-        if can_branch or tasks.may_read_output(task, request.task_id):
-            return
-    reason = f"no task reads the answer to {request.task_id}"
-    working_ids = sorted(task.task_id for task in later_tasks if _does_work(task))
-    name = next((child for child in children if child in working_ids), (working_ids or children)[0])
-    yield request.task, f"{name} also runs after {refusals[0]!r}, because {reason}."
-
-
-def _list_continuing_refusals(request: RequestTask) -> list[str]:
-    """Return the options that sound like a refusal, and that skip nothing."""
-    if request.kind == "approval" and request.arguments.get("on_reject") == CONTINUE:
-        return [REJECT]
-    options = request.list_values("options") if request.kind in ("hitl", "entry") else []
-    return [option for option in options if isinstance(option, str) and option.lower() in _REFUSALS]
 
 
 def find_triggered_children(request: RequestTask) -> Problems:
@@ -268,5 +224,5 @@ def find_triggered_descendants(dag: CheckedDag) -> Problems:
 def _find_triggered_tasks(candidates: Iterable[Operator]) -> Problems:
     for task in candidates:
         partial_kwargs = task.partial_kwargs if isinstance(task, MappedOperator) else {}
-        if partial_kwargs.get("start_from_trigger", task.start_from_trigger) and _does_work(task):
+        if partial_kwargs.get("start_from_trigger", task.start_from_trigger) and tasks.does_work(task):
             yield task, f"The trigger of {task.task_id} starts without a check of the approvals before it."

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._arguments import forms
 from airflow_handoff._request.approvers.assignees import parse_users
@@ -14,8 +14,11 @@ from airflow_handoff.hitl.question import Question
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import Refused, validate_answer
 
+if TYPE_CHECKING:
+    from airflow_handoff.operators.hitl import HITLOperator
 
-def complete_outside_task(task: Any, effect: Effect, event: Mapping[str, Any]) -> Any:
+
+def complete_outside_task(task: HITLOperator, effect: Effect, event: Mapping[str, Any]) -> Any:
     """Handle *event* like the standard operator, without pushing XComs or suspending.
 
     :raises ValueError: If the answer is invalid, because there is no request to reopen.

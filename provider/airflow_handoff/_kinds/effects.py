@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from airflow.sdk import Context
 
     from airflow_handoff._kinds.rejections import Rejection
+    from airflow_handoff.operators.hitl import ApprovalOperator, HITLBranchOperator, HITLOperator
 
 
 @dataclass
@@ -33,7 +34,7 @@ class RoutingEffect(Effect, ABC):
     :param has_own_skipping: Whether a subclass overrides ``skip``, ``do_branch`` or ``skip_all_except``.
     """
 
-    task: Any
+    task: HITLOperator
     context: Context
     records: Mapping[str, object]
     skips_tasks: bool
@@ -59,6 +60,7 @@ class ApprovalEffect(RoutingEffect):
     :param withholds_result: Whether the task returns nothing after a rejection.
     """
 
+    task: ApprovalOperator
     withholds_result: bool
 
     @cached_property
@@ -76,24 +78,19 @@ class ApprovalEffect(RoutingEffect):
 
     @cached_property
     def _rejection(self) -> Rejection:
-        from airflow_handoff._kinds.rejections import Rejection, drop_summarized_tasks
-        from airflow_handoff._request.downstream import skipping
+        from airflow_handoff._kinds.rejections import Rejection
 
-        all_levels = not self._reject_branch and self.task.ignore_downstream_trigger_rules
-        if self._reject_branch:
-            targets = skipping.list_other_branches(self.task, self._reject_branch)
-        else:
-            targets = drop_summarized_tasks(dagchecks.list_skippable_tasks(self.task, all_levels=all_levels))
-        return Rejection(
-            self.task,
-            self.context,
-            targets,
-            policy=self.task.reject_policy,
-            is_set_to_fail=self.task.fail_on_reject or self._on_reject == "fail",
-            has_result=not self.withholds_result,
-            all_levels=all_levels,
-            has_own_skipping=self.has_own_skipping and not self._reject_branch,
-        )
+        return Rejection(self.task, self.context, self._is_set_to_fail, self.has_own_skipping)
+
+    @property
+    def _is_set_to_fail(self) -> bool:
+        return self.task.fail_on_reject or self._on_reject == "fail"
+
+    def prepare_superseding(self) -> bool:
+        """Fail like a rejection, so that a Dag that waits for this run does not take it for approved."""
+        if self._is_set_to_fail:
+            self._rejection.stop_superseded_work()
+        return self._is_set_to_fail
 
     def determine_outcome(self, state: RequestState, answer: Answer) -> tuple[str, str | None]:
         """Return ``approved`` or ``rejected``."""
@@ -127,6 +124,8 @@ class ApprovalEffect(RoutingEffect):
 
 class BranchEffect(RoutingEffect):
     """The answer chooses the downstream tasks that run."""
+
+    task: HITLBranchOperator
 
     def check_question(self, question: Question) -> None:
         """Raise unless each option matches a downstream task."""

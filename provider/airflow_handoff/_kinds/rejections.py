@@ -1,116 +1,98 @@
-"""Keep work from running after a rejection that only skips tasks."""
+"""Execute the plan of a rejection in the running approval or summary."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
+from typing import TYPE_CHECKING, NoReturn
 
+from airflow_handoff._airflow import plugin_calls
 from airflow_handoff._arguments import effective
 from airflow_handoff._checks import structure, tasks
 from airflow_handoff._request.downstream import skipping
 from airflow_handoff._request.errors import HumanRejected, WorkAfterRejection
 from airflow_handoff.compat import comms
 from airflow_handoff.findings import is_finding_ignored
-from airflow_handoff.hitl.guards import rejections
+from airflow_handoff.hitl.guards.rejections import RejectionPlan, plan_rejection
 from airflow_handoff.hitl.guards.routing import Routing
 from airflow_handoff.hitl.task_rules import ROUTING_ARGUMENTS
 
 if TYPE_CHECKING:
     from airflow.sdk import BaseOperator, Context
 
-    from airflow_handoff.compat.structure import Operator
     from airflow_handoff.hitl.guards.graph import Graph
-
-
-class UnstoppedWork(NamedTuple):
-    """The tasks that would run after a rejection, and the routing of the failure that stops them.
-
-    :param exemption: The call that lets the first of them run.
-    """
-
-    task_ids: Sequence[str]
-    routing: Routing
-    exemption: str
+    from airflow_handoff.operators.hitl import ApprovalOperator
+    from airflow_handoff.operators.summary import ApprovalSummaryOperator
 
 
 @dataclass
 class Rejection:
     """Stops the work after an approval or a summary, by skipping tasks or by failing.
 
-    :param targets: The tasks to skip.
-    :param has_result: Whether the task returns a value all the same.
-    :param all_levels: Whether *targets* stand for all downstream tasks.
-    :param has_own_skipping: Whether a subclass overrides ``skip``, which then gets the targets.
+    :param has_own_skipping: Whether a subclass overrides ``skip``, which then gets the tasks to skip.
     """
 
-    task: Any
+    task: ApprovalOperator | ApprovalSummaryOperator
     context: Context
-    targets: Sequence[Operator]
-    policy: skipping.RejectPolicy = "any"
-    is_set_to_fail: bool = False
-    has_result: bool = True
-    all_levels: bool = False
+    is_set_to_fail: bool
     has_own_skipping: bool = False
 
     @cached_property
-    def _unstopped_work(self) -> UnstoppedWork | None:
-        if self.is_set_to_fail or self.has_own_skipping:
+    def _plan(self) -> RejectionPlan | None:
+        if not self.task.downstream_task_ids:  # The task may not belong to a Dag.
             return None
-        routing = skipping.build_routing(
-            self.task, self.targets, self.policy, has_result=self.has_result, all_levels=self.all_levels
-        )
-        return _find_unstopped_work(self.task, routing)
+        return plan_rejection(_build_graph(self.task), self.task.task_id)
+
+    @property
+    def _unstopped_ids(self) -> list[str]:
+        if self.is_set_to_fail or self._plan is None or self._skips_by_itself:
+            return []
+        return self._plan.unstopped_ids
+
+    @property
+    def _skips_by_itself(self) -> bool:
+        return self.has_own_skipping and not (self._plan and self._plan.has_branch)
 
     @property
     def fails_task(self) -> bool:
         """Whether the task is set to fail, or must fail because skipping would not stop the work."""
-        return self.is_set_to_fail or self._unstopped_work is not None
+        return self.is_set_to_fail or bool(self._unstopped_ids)
 
     def stop_work(self, value: object, approval_key: str, respondent: str | None) -> None:
-        """Skip the targets, or else store *value* and fail the task without retries."""
+        """Skip the downstream tasks, or else store *value* and fail the task without retries."""
         task = self.task
         context = self.context
         if self.fails_task:
             self._fail_task(value, approval_key, respondent)
-        if self.has_own_skipping:
+        skips = self._plan.skips if self._plan else Routing(frozenset())
+        targets = [task.dag.task_dict[name] for name in sorted(skips.skipped)]
+        if self._skips_by_itself:
             skipping.exclude_tasks(task, context, value, targets=[], later_tasks=False)
-            task.skip(ti=context["ti"], tasks=self.targets)
+            task.skip(ti=context["ti"], tasks=targets)
         else:
-            skipping.exclude_tasks(
-                task, context, value, self.targets, self.policy, all_levels=self.all_levels
-            )
+            policy = skips.reject_policy
+            skipping.exclude_tasks(task, context, value, targets, policy, all_levels=skips.all_levels)
 
     def _fail_task(self, value: object, approval_key: str, respondent: str | None) -> NoReturn:
-        work = self._unstopped_work
+        task = self.task
+        plan = self._plan if self._unstopped_ids else None
         if comms.is_task_running(self.context):
-            comms.push_result(self.context["ti"], value, self.task.log)
-            if work and work.routing.skipped:
-                skipping.skip_before_failing(self.task, self.context, work.routing)
-        if work is None:
+            comms.push_result(self.context["ti"], value, task.log)
+            if plan and (routing := plan.decision.routing) and routing.skipped:
+                skipping.skip_before_failing(task, self.context, routing)
+        if plan is None:
             raise HumanRejected(approval_key, respondent)
-        setting = "fail_on_reject=True" if hasattr(self.task, "fail_on_reject") else 'on_reject="fail"'
-        raise WorkAfterRejection(approval_key, respondent, work.task_ids, work.exemption, setting)
+        first_id = plan.unstopped_ids[0]
+        exemption = f'ignore_findings({first_id}, "runs-after-rejection")'
+        if first_id in plan.node.rules.unstopped_tasks:
+            exemption = f'ignore_findings({task.task_id}, "runs-for-rejected-items")'
+        setting = "fail_on_reject=True" if hasattr(task, "fail_on_reject") else 'on_reject="fail"'
+        raise WorkAfterRejection(approval_key, respondent, plan.unstopped_ids, exemption, setting)
 
-
-def _find_unstopped_work(task: BaseOperator, routing: Routing) -> UnstoppedWork | None:
-    """Return what would still run if the running approval or summary skipped the tasks of *routing*."""
-    if not task.downstream_task_ids:  # The task may not belong to a Dag.
-        return None
-    parsed_task = task.dag.task_dict[task.task_id]
-    is_mapped = parsed_task.is_mapped or parsed_task.get_closest_mapped_task_group() is not None
-    downstream = parsed_task.get_flat_relatives(upstream=False)
-    if not is_mapped and not any(other.trigger_rule == rejections.STOPPED_JOIN_RULE for other in downstream):
-        return None
-    graph = _build_graph(task)
-    node = graph.nodes[task.task_id]
-    if not (task_ids := rejections.find_unstopped_tasks(graph, node, routing)):
-        return None
-    exemption = f'ignore_findings({task_ids[0]}, "runs-after-rejection")'
-    if task_ids[0] in node.rules.unprotected_tasks:
-        exemption = f'ignore_findings({task.task_id}, "runs-for-rejected-items")'
-    return UnstoppedWork(task_ids, rejections.route_failure(graph, node, routing, task_ids), exemption)
+    def stop_superseded_work(self) -> None:
+        """Skip what the failure of a superseded request would start, unless the start check stops that."""
+        if self._plan and not plugin_calls.is_start_check_enabled(self.context["ti"]):
+            skipping.skip_before_failing(self.task, self.context, self._plan.started_by_failure)
 
 
 def _build_graph(running_task: BaseOperator) -> Graph:
@@ -121,17 +103,8 @@ def _build_graph(running_task: BaseOperator) -> Graph:
     return structure.build_graph(running_task.dag, requests)
 
 
-def withhold_asset_events(task: Any) -> None:
+def withhold_asset_events(task: BaseOperator) -> None:
     """Keep the running task from emitting the events of its outlets, which Airflow does on any success."""
     if task.outlets and not is_finding_ignored(task, "outlets-on-approval"):
         task.log.info("Emitting no asset events, because of the rejection.")
         task.outlets = []
-
-
-def drop_summarized_tasks(targets: Sequence[Operator]) -> list[Operator]:
-    """Exclude approval summaries and their downstream tasks, which the summary decides on."""
-    summaries = [task for task in targets if hasattr(task, "_approval_summary")]
-    summarized_ids = {task.task_id for task in summaries}
-    for task in summaries:
-        summarized_ids |= task.get_flat_relative_ids(upstream=False)
-    return [task for task in targets if task.task_id not in summarized_ids]

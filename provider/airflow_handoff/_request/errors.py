@@ -83,6 +83,10 @@ class RequestWithdrawn(HandoffError, AirflowFailException):
         self.by = by
 
 
+class RequestSuperseded(HandoffError, AirflowFailException):
+    """Raised when a newer run is approved, if a rejection would fail the task. The task is not retried."""
+
+
 class TooManyRefused(HandoffError, AirflowFailException):
     """Raised after too many invalid answers. The task is not retried.
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from airflow_handoff._airflow import metrics, plugin_calls
 from airflow_handoff._request import outcomes, suspend, telemetry
-from airflow_handoff._request.errors import HumanTimeout, RequestWithdrawn
+from airflow_handoff._request.errors import HumanTimeout, RequestSuperseded, RequestWithdrawn
 from airflow_handoff._request.outcomes import DecidedRequest
 from airflow_handoff._request.session import RequestSession
 from airflow_handoff._schema import keys
@@ -89,6 +89,13 @@ def end_by_withdrawal(
     withdrawal = Answer(chosen_options=(), respondent=requester, comment=note)
     report_outcome(session, state, "withdrawn", RequestWithdrawn.__name__, withdrawal)
     raise RequestWithdrawn(state.approval_key, requester.name)
+
+
+def end_by_superseding(session: RequestSession, state: RequestState, run_id: str, *, fails: bool) -> NoReturn:
+    """Record that a newer run was approved, and fail or skip the task."""
+    report_outcome(session, state, "superseded", RequestSuperseded.__name__ if fails else None)
+    error_class = RequestSuperseded if fails else AirflowSkipException
+    raise error_class(f"Request {state.approval_key!r} was superseded by run {run_id}.")
 
 
 def push_votes(session: RequestSession, state: RequestState, *, is_rejected: bool = False) -> None:

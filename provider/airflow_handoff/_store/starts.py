@@ -37,6 +37,7 @@ if TYPE_CHECKING:
 
     from airflow_handoff._store.sql import AnySelect
 
+_ENDED_STATES = ("success", "failed", "skipped", "upstream_failed", "removed")
 _OUTCOME_KEYS = (XCom.OUTCOME, XCom.OUTCOME_SUMMARY)
 _EXCLUSION_KEYS = (XCom.ROUTING, XCom.SKIPPED, XCom.RUN_NOTE)
 _CLOSING_EVENTS = (Event.OUTCOME, Event.MARKED, Event.MARKED_SKIPPED, Event.BRANCH_MARKED)
@@ -180,7 +181,7 @@ class InstanceReader:
             attempt = attempts_by_owner.get((task_id, str(owner)))
             if attempt is None:
                 continue
-            is_superseded = superseded_text and _is_skipped_by(attempt, superseded_text)
+            is_superseded = superseded_text and _was_stopped_by(attempt, superseded_text)
             value = _parse_xcom_value(superseded_text if is_superseded else text)
             xcoms.append((task_id, attempt.map_index, key, value))
         return xcoms
@@ -239,10 +240,10 @@ def _select_xcom_owner() -> Any:
     return xcom_model.task_instance_id if HAS_REGIONS else xcom_model.map_index
 
 
-def _is_skipped_by(attempt: Attempt, outcome_text: str) -> bool:
+def _was_stopped_by(attempt: Attempt, outcome_text: str) -> bool:
     """Before Airflow 3.4, a cleared task keeps the outcome of its previous attempt until it starts."""
     is_own_outcome = attempt.ti_id.replace("-", "") in outcome_text.replace("-", "")
-    return attempt.fields["state"] == "skipped" and is_own_outcome
+    return attempt.fields["state"] in ("skipped", "failed") and is_own_outcome
 
 
 def _build_ending(
@@ -321,6 +322,16 @@ def read_earlier_successes(
         SuccessfulInstance(task_id, index, iteration, Ending(ended_at, version_id))
         for task_id, index, iteration, ended_at, version_id in fetch_rows(query.order_by(TI.end_date))
     ]
+
+
+def has_unasked_instance(dag_id: str, run_id: str, task_ids: Collection[str]) -> bool:
+    """Return whether one of these tasks has an unfinished instance without a request."""
+    from airflow.models.hitl import HITLDetail
+
+    is_unfinished = TI.state.is_(None) | TI.state.not_in(_ENDED_STATES)
+    query = select(TI.id).outerjoin(HITLDetail, HITLDetail.ti_id == TI.id)
+    query = query.where(TI.dag_id == dag_id, TI.run_id == run_id, TI.task_id.in_(task_ids))
+    return bool(fetch_rows(query.where(is_unfinished, HITLDetail.ti_id.is_(None)).limit(1)))
 
 
 def stop_task_instance(

@@ -141,7 +141,7 @@ def inherits_trigger_rule(task: Any) -> bool:
 
 def may_skip_one_path(task: Any) -> bool:
     """Return whether a task has ``skip_if`` or ``run_if``, or short-circuits only its direct children."""
-    given = {**vars(task), **getattr(task, "partial_kwargs", {})}
+    given = {**vars(task), **task.partial_kwargs} if isinstance(task, MappedOperator) else vars(task)
     hook = given.get("_pre_execute_hook") or given.get("pre_execute")
     if getattr(hook, "__module__", None) == skip_if.__module__:
         return True

@@ -11,7 +11,7 @@ from airflow.sdk import DAG, BaseOperator, task_group
 from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.doctor.finding import UPGRADE_ADVICE, DoctorFinding
 from airflow_handoff.hitl.guards import graph, stored_rules
-from airflow_handoff.hitl.guards.evidence import Evidence, InstanceDecision
+from airflow_handoff.hitl.guards.decisions import Evidence, InstanceDecision
 from airflow_handoff.hitl.guards.start_check import StartCheck
 
 #: Imported when a check runs, so that a failure becomes a finding.

@@ -69,10 +69,11 @@ class TaskRules(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     :param item_order: A digest of the literal lists of a mapped task and its downstream tasks. Nothing reads
         it. Airflow sorts strings to compare Dags, and would otherwise store no version if they move.
     :param expanded_keys: The dictionaries of the same tasks. 0.8.0 and earlier did not record them.
-    :param unprotected_tasks: The tasks that would run for a rejected item, so that a rejection fails.
+    :param unstopped_tasks: The tasks that would run for a rejected item, so that a rejection fails.
     :param intended_joins: The downstream tasks that silence the finding ``runs-after-rejection``.
     :param explained_joins: The downstream tasks whose trigger rule may be there for a reason that the
         serialized Dag does not show: ``default_args``, ``skip_if`` or a short circuit.
+    :param counted_tasks: The approvals that a summary names. Without any, it counts its parents.
     :param may_have_quorum: Whether one vote may not be enough.
     :param has_choice: Whether there are known to be several options.
     :param payload_schema: The literal schema of a callback, as JSON.
@@ -85,9 +86,10 @@ class TaskRules(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     branch_tasks: tuple[tuple[str, tuple[str, ...]], ...] | None = None
     item_order: str | None = None
     expanded_keys: ExpandedKeys | None = None
-    unprotected_tasks: tuple[str, ...] = ()
+    unstopped_tasks: tuple[str, ...] = msgspec.field(default=(), name="unprotected_tasks")
     intended_joins: tuple[str, ...] = ()
     explained_joins: tuple[str, ...] = ()
+    counted_tasks: tuple[str, ...] = ()
     approval_key: str | None = None
     fail_on_reject: bool = False
     ignore_downstream_trigger_rules: bool = False

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, final
+from typing import TYPE_CHECKING, Any, cast, final
 
 from airflow_handoff._arguments import (
     computed_users,
@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from airflow_handoff._request.session import RequestSession
     from airflow_handoff.hitl.question import Answer
     from airflow_handoff.hitl.state import RequestState
+    from airflow_handoff.operators.hitl import HITLOperator
 
 
 class RunningOperator(ParsedOperator):
@@ -124,7 +125,9 @@ class RunningOperator(ParsedOperator):
         if not comms.is_task_running(context):
             from airflow_handoff._kinds import direct
 
-            return direct.complete_outside_task(self, self._create_effect(context), event)
+            return direct.complete_outside_task(
+                cast("HITLOperator", self), self._create_effect(context), event
+            )
         return self._create_runner(context, **kept).resume(event)
 
     def post_execute(self, context: Any, result: Any = None) -> None:
@@ -166,9 +169,10 @@ class RunningOperator(ParsedOperator):
         return PlainContent(session)
 
     def _create_effect(self, context: Context) -> Effect:
+        from airflow_handoff._kinds.plain_effect import PlainEffect
         from airflow_handoff._request.content import Effect
 
-        return Effect()
+        return PlainEffect(self) if comms.is_task_running(context) else Effect()
 
     def _build_request_arguments(self, context: Context) -> RequestArguments:
         """Copy the rendered arguments, before :meth:`_expose_question` overwrites them."""

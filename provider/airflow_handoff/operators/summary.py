@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Literal, Unpack
 
 from airflow.sdk import BaseOperator
 
-from airflow_handoff._arguments import effective, enforcement, mapping
+from airflow_handoff._arguments import effective, enforcement, mapping, record
 from airflow_handoff._outputs import outputs
 from airflow_handoff._outputs.references import ResultReference
 from airflow_handoff._request.parsing import arguments, dagchecks
 from airflow_handoff.compat import standard
+from airflow_handoff.compat.structure import add_partial_validation
 from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.hitl import task_rules
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -64,6 +67,16 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
         enforcement.inherit_arguments(self)
         self._check_attributes()
 
+    @classmethod
+    def get_serialized_fields(cls) -> frozenset[str]:
+        """Add the record of the task's rules, which the API server reads."""
+        fields: frozenset[str] = super().get_serialized_fields()  # type: ignore[no-untyped-call]
+        return fields | {task_rules.RECORD_FIELD}
+
+    @property
+    def _handoff_rules(self) -> str:
+        return record.build_summary_record(self).serialize()
+
     @property
     def output(self) -> Any:
         """The counts, as an argument for other tasks. ``output["key"]`` is one of them."""
@@ -74,7 +87,8 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
         """Start dynamic task mapping."""
         partial_operator = super().partial(**kwargs)
         mapping.keep_default_args(cls, partial_operator.kwargs, kwargs.get("default_args"))
-        return partial_operator
+        attach_record = functools.partial(record.attach_record, build=record.build_summary_record)
+        return add_partial_validation(partial_operator, lambda _mapped, _final: attach_record)
 
     def _check_attributes(self) -> None:
         require = self.require
@@ -121,8 +135,7 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
         from airflow_handoff._kinds import rejections
 
         rejections.withhold_asset_events(self)
-        targets = dagchecks.list_skippable_tasks(self, all_levels=False)
-        rejection = rejections.Rejection(self, context, targets, is_set_to_fail=self.on_reject == "fail")
+        rejection = rejections.Rejection(self, context, is_set_to_fail=self.on_reject == "fail")
         rejection.stop_work(result, self.task_id, f"With {approved} of {total} approved, the summary")
         return result
 

@@ -246,7 +246,7 @@ class Interrupt(_IterationModel):
 class RunError(_IterationModel):
     """Why a run failed."""
 
-    code: str = Field(description="HumanRejected, HumanTimeout, TooManyRefused or TaskFailed.")
+    code: str = Field(description="Such as HumanRejected, HumanTimeout, RequestSuperseded or TaskFailed.")
     approval_key: str | None = None
     task_id: str | None = None
     map_index: int = -1
@@ -278,7 +278,9 @@ class RunStatus(BaseModel):
     status: Literal["Running", "Interrupted", "Completed", "Failed"]
     interrupt: Interrupt | None = Field(description="The first item of interrupts.")
     interrupts: list[Interrupt]
-    outcome: str | None = Field(description="The outcome of the last decided request, such as approved.")
+    outcome: str | None = Field(
+        description="It is approved only if every approval was, or its summary has passed."
+    )
     comment: str | None = Field(
         None, description="The comment of the answer that decided it. Requires permission to read requests."
     )

@@ -64,7 +64,10 @@ class Report:
     def add_dag(
         self, dag: DAG, ignored: Collection[str] = (), key_chains: Sequence[dagfiles.KeyChain] = ()
     ) -> None:
-        """Check a Dag, and omit the findings that *ignored* has as ``NAME`` or ``NAME:DAG.TASK``."""
+        """Check a Dag, and omit the findings that *ignored* has as ``NAME`` or ``NAME:DAG.TASK``.
+
+        A finding that fails a task is reported all the same.
+        """
         file = _shorten_path(dag.fileloc)
         checked = CheckedDag(dag, key_chains)
         self.dag_ids.append(dag.dag_id)
@@ -72,6 +75,10 @@ class Report:
         for finding in findings:
             if {finding.name, f"{finding.name}:{dag.dag_id}.{finding.task_id}"}.isdisjoint(ignored):
                 self.findings.append(msgspec.structs.replace(finding, file=file))
+            elif finding.fails_task:
+                call = f'ignore_findings({finding.task_id}, "{finding.name}")'
+                remedy = f"--ignore does not prevent that failure. If the Dag is right, call `{call}` in it."
+                self.findings.append(msgspec.structs.replace(finding, file=file, remedy=remedy))
         invalid_ids = {finding.task_id for finding in findings if finding.name == "invalid-argument"}
         for prediction in checked.predictions:
             if prediction.request.task_id not in invalid_ids:

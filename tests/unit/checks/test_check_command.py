@@ -63,9 +63,10 @@ def test_the_output_is_that_of_the_guide(check):
 @pytest.mark.parametrize(
     ("arguments", "code", "expected"),
     [
-        ("dags --ignore silent-reminder,runs-after-rejection", 0, "no findings"),
-        ("dags --ignore runs-after-rejection:payments.pay", 0, "no findings"),
-        ("dags dags/payments.py --ignore runs-after-rejection:payments.other", 1, "1 finding"),
+        ("report.py --ignore silent-reminder,runs-after-rejection", 0, "no findings"),
+        ("report.py --ignore runs-after-rejection:payments.pay", 0, "no findings"),
+        ("report.py report.py --ignore runs-after-rejection:payments.other", 1, "1 finding"),
+        ("dags --ignore runs-after-rejection", 1, 'call `ignore_findings(pay, "runs-after-rejection")`'),
         ("dags --ignore run-after-rejection", 2, "did you mean 'runs-after-rejection'"),
         ("dags missing.py", 2, "missing.py"),
         ("empty", 2, "No Dag was found"),
@@ -73,6 +74,7 @@ def test_the_output_is_that_of_the_guide(check):
 )
 def test_exit_codes(check, arguments, code, expected):
     Path("empty").mkdir()
+    Path("report.py").write_text(read_block("python").replace(ONE, "none_failed"))  # It fails no task.
     result = check(*arguments.split())
     assert (result.exit_code, expected in result.output) == (code, True)
 

@@ -10,8 +10,8 @@ from tests.unit.guards.dags import ask, parsed, step
 
 from airflow_handoff._schema.envelopes import list_serialized_tasks
 from airflow_handoff._supervisor.serialization import dump_dag
-from airflow_handoff.hitl.guards.evidence import infer_rejection_routing
 from airflow_handoff.hitl.guards.graph import read_graph
+from airflow_handoff.hitl.guards.rejections import plan_rejection
 from airflow_handoff.hitl.task_rules import RECORD_FIELD
 from airflow_handoff.operators.hitl import HITLBranchOperator
 
@@ -64,7 +64,7 @@ def test_a_rejection_does_not_follow_a_task_of_the_same_name_in_another_group(is
 
     graph = build_graph(build, is_from_0_7=is_from_0_7)
     assert graph.nodes["ask"].rules.kind == "approval"
-    assert infer_rejection_routing(graph, graph.nodes["ask"]).followed == {"notify"}
+    assert plan_rejection(graph, "ask").skips.followed == {"notify"}
 
 
 def test_a_task_from_0_7_has_its_relative_names():

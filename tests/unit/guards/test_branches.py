@@ -10,6 +10,7 @@ from airflow.sdk import task
 from tests.unit.guards.dags import ONE, ask, ask_each, graph_of, step
 
 from airflow_handoff.hitl.guards import branches, clearing, evidence
+from airflow_handoff.hitl.guards.decisions import Evidence
 from airflow_handoff.hitl.guards.start_check import StartCheck
 from airflow_handoff.hitl.guards.task_records import TaskRecords
 
@@ -100,7 +101,7 @@ def test_start_of_a_join(name):
     paths, options, (branch, *requests), expected = STARTS[name]
     graph = build_graph(paths, **options)
     decisions = {
-        task_id: evidence.Evidence({-1: evidence.derive_decision(graph, graph.nodes[task_id], records)})
+        task_id: Evidence({-1: evidence.derive_decision(graph, graph.nodes[task_id], records)})
         for task_id, records in zip(("ask", "cfo"), requests, strict=False)
     }
     choices = {"choose": {-1: branches.derive_choice(graph, graph.nodes["choose"], branch)}}

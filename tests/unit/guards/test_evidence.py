@@ -6,7 +6,8 @@ import pytest
 from tests.unit.guards.dags import ONE, ask, ask_each, each, graph_of, review_each, step
 
 from airflow_handoff._schema.entries import Outcome
-from airflow_handoff.hitl.guards.evidence import NOT_ASKED, UNRECORDED, derive_decision
+from airflow_handoff.hitl.guards.decisions import NOT_ASKED, UNRECORDED
+from airflow_handoff.hitl.guards.evidence import derive_decision
 from airflow_handoff.hitl.guards.legacy_formats import derive_item_matches
 from airflow_handoff.hitl.guards.routing import Routing
 from airflow_handoff.hitl.guards.task_records import TaskRecords

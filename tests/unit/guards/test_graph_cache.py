@@ -13,7 +13,7 @@ from airflow_handoff._store import dags
 from airflow_handoff._supervisor.serialization import dump_dag
 from airflow_handoff.hitl.guards.branches import find_branches
 from airflow_handoff.hitl.guards.edits import OtherVersion, find_new_paths
-from airflow_handoff.hitl.guards.evidence import find_tasks_stopped_by_rejection
+from airflow_handoff.hitl.guards.rejections import plan_rejection
 from airflow_handoff.hitl.guards.start_check import get_start_check
 from airflow_handoff.server.services.tasks import graphs
 
@@ -38,7 +38,7 @@ def test_replaced_versions_are_forgotten_with_their_derived_values(versions, lim
         graph = graphs.read_graph("busy", version)
         get_start_check(graph, "pay")
         find_branches(graph)
-        find_tasks_stopped_by_rejection(graph, "ask")
+        plan_rejection(graph, "ask")
         find_new_paths(graph, "ask", frozenset({"pay"}), OtherVersion("previous", previous))
         alive.add(graph)
         previous = graph

@@ -10,8 +10,8 @@ from tests.unit.operators.conversations import reorder_keys
 
 from airflow_handoff._schema.formats import FormatTooNew
 from airflow_handoff._supervisor.serialization import dump_dag
+from airflow_handoff.hitl.guards.decisions import Evidence, InstanceDecision
 from airflow_handoff.hitl.guards.edits import OtherVersion
-from airflow_handoff.hitl.guards.evidence import Evidence, InstanceDecision
 from airflow_handoff.hitl.guards.graph import read_graph
 from airflow_handoff.hitl.guards.routing import ItemMatches
 from airflow_handoff.hitl.guards.start_check import StartCheck

@@ -9,7 +9,7 @@ from airflow_handoff._request.downstream.expansion import build_index_matcher
 from airflow_handoff._supervisor.serialization import dump_dag
 from airflow_handoff.findings import ignore_findings
 from airflow_handoff.hitl.guards import graph
-from airflow_handoff.hitl.guards.evidence import MARKED, NOT_ASKED, UNRECORDED, Evidence, InstanceDecision
+from airflow_handoff.hitl.guards.decisions import MARKED, NOT_ASKED, UNRECORDED, Evidence, InstanceDecision
 from airflow_handoff.hitl.guards.routing import ItemMatches, Routing
 from airflow_handoff.hitl.guards.start_check import StartCheck
 from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalSummaryOperator

@@ -70,7 +70,7 @@ def find_unmatched_tasks(task: Any) -> list[str]:
     return sorted(name for name in matcher.downstream if is_unmatched(task.dag.task_dict[name]))
 
 
-def find_unprotected_tasks(task: Any) -> list[str]:
+def find_tasks_for_rejected_items(task: Any) -> list[str]:
     """Return the mapped tasks further downstream that still run for an item that *task* rejects.
 
     A trigger rule such as ``all_done`` says that the author wants this, so those tasks are not included.

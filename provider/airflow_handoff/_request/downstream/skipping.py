@@ -139,7 +139,7 @@ def record_tasks_with_same_indexes(context: Context, *, has_failed_with_result: 
 def build_routing(
     task: BaseOperator,
     targets: Sequence[Operator],
-    policy: RejectPolicy = "all",
+    policy: str = "all",
     *,
     has_result: bool,
     later_tasks: bool = True,
@@ -169,7 +169,7 @@ def exclude_tasks(
     context: Context,
     value: object,
     targets: Sequence[Operator],
-    policy: RejectPolicy = "all",
+    policy: str = "all",
     *,
     later_tasks: bool = True,
     all_levels: bool = False,

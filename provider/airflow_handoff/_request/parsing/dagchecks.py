@@ -136,14 +136,18 @@ def resolve_upstream_id(task: Operator, name: str) -> str:
 
     :raises InvalidQuestion: If there is no such upstream task.
     """
-    dag = task.get_dag()
-    upstream = task.get_flat_relative_ids(upstream=True) if dag is not None else set()
-    for candidate in _list_candidate_ids(task, name):
-        if candidate in upstream:
-            return candidate
+    if task_id := find_upstream_id(task, name):
+        return task_id
+    upstream = task.get_flat_relative_ids(upstream=True) if task.get_dag() else set()
     raise InvalidQuestion(
         f"distinct_from: {name!r} is not upstream of {task.task_id!r}. Upstream tasks: {sorted(upstream)!r}."
     )
+
+
+def find_upstream_id(task: Operator, name: str) -> str | None:
+    """Like :func:`resolve_upstream_id`, but return ``None`` if there is no such task."""
+    upstream = task.get_flat_relative_ids(upstream=True) if task.get_dag() else set()
+    return next((candidate for candidate in _list_candidate_ids(task, name) if candidate in upstream), None)
 
 
 def _list_candidate_ids(task: Operator, name: str) -> list[str]:

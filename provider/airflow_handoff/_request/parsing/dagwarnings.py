@@ -34,9 +34,9 @@ def describe_rejected_items(task: Operator, kind: str, operator_args: Mapping[st
 
     A rejection therefore fails the approval, unless that task has the trigger rule ``none_failed``.
     """
-    if kind != "approval" or not (names := _list_unprotected_tasks(task, operator_args)):
+    if kind != "approval" or not (names := _list_tasks_for_rejected_items(task, operator_args)):
         return None
-    if stopped_names := list_tasks_that_fail_rejections(task, operator_args):
+    if stopped_names := list_unstopped_tasks(task, operator_args):
         return (
             f"A rejection fails {task.task_id!r}, because {', '.join(stopped_names)} would also run for the "
             "rejected item."
@@ -44,25 +44,25 @@ def describe_rejected_items(task: Operator, kind: str, operator_args: Mapping[st
     return f"{', '.join(names)} also runs for the items that {task.task_id!r} rejects."
 
 
-def list_tasks_that_fail_rejections(task: Operator, operator_args: Mapping[str, Any]) -> list[str]:
+def list_unstopped_tasks(task: Operator, operator_args: Mapping[str, Any]) -> list[str]:
     """Return the tasks of ``runs-for-rejected-items`` that a rejection stops by failing the approval."""
     if not WARNINGS["runs-for-rejected-items"].applies_to(task):
         return []
     if is_finding_ignored(task, "runs-for-rejected-items"):
         return []
-    names = _list_unprotected_tasks(task, operator_args)
+    names = _list_tasks_for_rejected_items(task, operator_args)
     return [name for name in names if cast("DAG", task.dag).task_dict[name].trigger_rule != "none_failed"]
 
 
-def _list_unprotected_tasks(task: Operator, operator_args: Mapping[str, Any]) -> list[str]:
+def _list_tasks_for_rejected_items(task: Operator, operator_args: Mapping[str, Any]) -> list[str]:
     skips_children = operator_args.get("on_reject") in (None, "", "skip")
     if not skips_children or any(
         map(operator_args.get, ("fail_on_reject", "ignore_downstream_trigger_rules"))
     ):
         return []
-    from airflow_handoff._request.downstream.expansion import find_unprotected_tasks
+    from airflow_handoff._request.downstream.expansion import find_tasks_for_rejected_items
 
-    return find_unprotected_tasks(task)
+    return find_tasks_for_rejected_items(task)
 
 
 def describe_blocked_superseding(task: Operator, kind: str, operator_args: Mapping[str, Any]) -> str | None:
@@ -89,11 +89,13 @@ class ParseWarning(NamedTuple):
 
     :param describe: Returns the message, given a task with its kind and its arguments.
     :param needs_mapped_task: Whether it is about the items of a mapped task.
+    :param list_failing_tasks: Returns the tasks because of which it fails the task.
     """
 
     describe: Callable[[Operator, str, Mapping[str, Any]], str | None]
     remedy: str
     needs_mapped_task: bool = False
+    list_failing_tasks: Callable[[Operator, Mapping[str, Any]], list[str]] = lambda _task, _arguments: []
 
     def applies_to(self, task: Operator) -> bool:
         """Return whether a task can have this finding."""
@@ -114,6 +116,7 @@ WARNINGS = {
         "Put the approval and all steps in one mapped task group with the default trigger rule, or expand "
         "each step over the output of the previous one.",
         needs_mapped_task=True,
+        list_failing_tasks=list_unstopped_tasks,
     ),
 }
 

@@ -62,7 +62,10 @@ def classify_branch(node: Node) -> Literal["branch", "short circuit"] | None:
 
 @cache_on_graph(max_entries=1)
 def find_branches(graph: Graph) -> Mapping[str, Branch]:
-    """Return the branches by task ID, except those whose paths all rejoin before each approval."""
+    """Return the branches by task ID, except those whose paths all rejoin before each approval.
+
+    ``choose >> [ask, auto]`` can go around ``ask``. ``choose >> [full, delta] >> ask`` cannot.
+    """
     decision_ids = frozenset(name for name, node in graph.nodes.items() if node.kind == "decision")
     branches = {}
     for node in filter(can_skip_tasks, graph.nodes.values()):
@@ -111,7 +114,10 @@ def _read_skipped_tasks(graph: Graph, node: Node, record: object) -> frozenset[s
 def presume_skipped_tasks(
     graph: Graph, branch: Branch, choice: Choice, approvals: frozenset[str]
 ) -> set[str]:
-    """Return the tasks that a branch without a record would have skipped by choosing *approvals*."""
+    """Return the tasks that a branch without a record would have skipped by choosing *approvals*.
+
+    If a user marks ``choose`` in ``choose >> [ask, auto] >> pay{min_one}``, ``auto`` counts as skipped.
+    """
     followed = frozenset().union(*(path for path in branch.paths.values() if path & approvals))
     others = [graph.nodes[name] for name in branch.node.children - followed]
     if choice.state in ("skipped", "failed", "upstream_failed"):

@@ -39,6 +39,8 @@ def find_tasks_to_clear(
 ) -> set[str]:
     """Return the IDs of the open requests downstream of *cleared*, and of the tasks on the way to any.
 
+    In ``fetch >> total >> ask``, clearing ``fetch`` requires clearing ``total`` and ``ask``.
+
     :param not_cleared: The instances of the run that are not cleared.
     """
     by_task: dict[str, list[Instance]] = {}
@@ -77,6 +79,8 @@ def find_displaced_tasks(
 
     If they stayed skipped after the branch has chosen their path, they would count as bypassed.
 
+    After ``choose >> ask`` has become ``choose >> check >> ask``, clearing ``choose`` requires the other two.
+
     :param new_paths: The children that edits have added since their choice, by branch and map index.
     """
     task_ids = set()
@@ -84,7 +88,7 @@ def find_displaced_tasks(
         paths = new_paths.get((rerun.task_id, rerun.map_index), NewPaths())
         for child in paths.inherited | paths.unknown:
             branch = graph.nodes[rerun.task_id]
-            path_ids = {child, *graph.find_relatives(child, upstream=False)}
+            path_ids = graph.add_downstream([child])
             skipped_ids = _find_skipped_tasks(graph, branch, rerun, not_cleared) & path_ids
             unasked_ids = skipped_ids | (_find_skipped_tasks(graph, branch, rerun, cleared) & path_ids)
             for name in unasked_ids:
@@ -112,6 +116,7 @@ def find_undeletable_tasks(
 
     The remaining instances would count as all of them, and a summary counts a missing approval only once.
     Without any instance of a mapped parent, a join sees no failure.
+    In ``ask[x] >> pay``, deleting the rejected instance would leave only approvals.
     """
     summaries = [
         node for node in graph.nodes.values() if node.kind == "summary" and node.task_id in remaining_task_ids
@@ -176,7 +181,10 @@ def _filter_quotable_instances(instances: list[Instance], *, include_unstarted: 
 def _needs_new_choice(
     graph: Graph, rerun: Instance, decider: Node, between: list[Node], by_task: dict[str, list[Instance]]
 ) -> bool:
-    """Return whether a task after a skipped request would take the new input of the branch before it."""
+    """Return whether a task after a skipped request would take the new input of the branch before it.
+
+    In ``total >> choose >> [ask, auto] >> pay(total)``, clearing ``total`` requires a new choice.
+    """
     source = graph.nodes[rerun.task_id]
     between_ids = {node.task_id for node in between}
     input_ids: set[str] = set()
@@ -232,6 +240,7 @@ def _is_result_unused(rerun: Instance, readers: Collection[Instance]) -> bool:
     """Return whether no reader can have used a result of *rerun*.
 
     A task that was marked as failed or skipped had a result from its end until that mark.
+    In ``total >> ask{all_done}``, a ``total`` that failed by itself can be cleared alone.
     """
     if rerun.state not in _STATES_WITHOUT_RESULT:
         return False

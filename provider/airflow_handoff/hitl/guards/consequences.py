@@ -8,10 +8,11 @@ way that their arguments allow.
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from functools import cached_property
 from typing import NamedTuple
 
 from airflow_handoff.hitl.guards import branches, trigger_rules
-from airflow_handoff.hitl.guards.evidence import InstanceDecision
+from airflow_handoff.hitl.guards.decisions import InstanceDecision
 from airflow_handoff.hitl.guards.graph import Graph, Node
 from airflow_handoff.hitl.guards.routing import NEED_ONE_SUCCESS
 from airflow_handoff.hitl.guards.trigger_rules import ANY_STATE, FAILED, PENDING, SKIPPED, SUCCESS, States
@@ -70,7 +71,7 @@ class OpenRequest:
         self._states[node.task_id] = PENDING
         self._evaluate_while_waiting()
 
-    @property
+    @cached_property
     def early_tasks(self) -> tuple[str, ...]:
         """The downstream tasks that run without waiting for the answer."""
         return tuple(name for name, result in self._results.items() if result == SUCCESS)
@@ -80,13 +81,20 @@ class OpenRequest:
         """The downstream tasks that have not started."""
         return tuple(self._results)
 
-    @property
+    @cached_property
     def successful_ids(self) -> set[str]:
         """The relevant tasks that succeed while the request is waiting."""
         return {name for name, states in self._states.items() if states == SUCCESS}
 
+    def may_succeed(self, task_id: str) -> bool:
+        """Return whether a relevant task may succeed while the request is waiting."""
+        return "success" in self._states[task_id]
+
     def follow_decision(self, decision: InstanceDecision) -> Consequences:
-        """Return what happens to the downstream tasks."""
+        """Return what happens to the downstream tasks.
+
+        After a rejection in ``ask >> pay >> report{all_done}``, ``pay`` is skipped and ``report`` runs.
+        """
         states = dict(self._states)
         states[self.node.task_id] = frozenset({str(decision.state)})
         results = dict(self._results)
@@ -109,14 +117,11 @@ class OpenRequest:
                 path += [nodes[name] for name in task.parents if name not in self._states]
                 self._states.update(dict.fromkeys(task.parents, SUCCESS))
         for task in path:
-            self._states = self._find_unsuccessful_tasks(task) | self._states
+            if unsuccessful := self._find_unsuccessful_tasks(task):
+                self._states = unsuccessful | self._states
         path_ids = {task.task_id for task in path}
         for task in filter(picks_paths, path[1:]):
-            chosen_ids = task.children & path_ids
-            followed_ids = chosen_ids.union(
-                *(self.graph.find_relatives(name, upstream=False) for name in chosen_ids)
-            )
-            for name in task.children - followed_ids:
+            for name in task.children - self.graph.add_downstream(task.children & path_ids):
                 if assumes_choices and not trigger_rules.can_start_early(nodes[name]):
                     self._assume_skipped(task, name)
                 else:
@@ -232,7 +237,10 @@ class OpenRequest:
         return result
 
     def _add_other_items(self, task: Node, result: States, states: Mapping[str, States]) -> States:
-        """Widen the result for a task that also waits for the other items of a mapped request."""
+        """Widen the result for a task that also waits for the other items of a mapped request.
+
+        In ``ask[x] >> total``, approving this item does not make ``total`` certain.
+        """
         request = self.node
         affected_ids = (task.parents & self._downstream_ids) | (task.parents & {request.task_id})
         mapped_parents = [self.graph.nodes[name] for name in affected_ids if self.graph.nodes[name].is_mapped]

@@ -23,7 +23,7 @@ class Denial(NamedTuple):
     :param excluded: The task that a decision names, which may be upstream of the one that starts.
     """
 
-    state: Literal["failed", "skipped"]
+    state: Literal["failed", "skipped", "upstream_failed"]
     approval: str
     reason: str
     cause: Cause
@@ -42,9 +42,18 @@ class Denial(NamedTuple):
 
 
 def skip_by_decision(decider: str, reason: str, cause: Cause, excluded: str = "") -> Denial:
-    """Skip a task that a rejection, a branch, a timeout, a mark or a newer run has decided against."""
-    advice = "trigger a new run." if cause == "superseded" else f"clear {decider} with Downstream."
-    return Denial("skipped", decider, reason, cause, DECIDED_REMEDY + advice, excluded)
+    """Skip a task that a rejection, a branch, a timeout or a mark has decided against."""
+    remedy = f"{DECIDED_REMEDY}clear {decider} with Downstream."
+    return Denial("skipped", decider, reason, cause, remedy, excluded)
+
+
+def stop_superseded(approval: str, excluded: str = "", *, has_failed: bool) -> Denial:
+    """Stop a task after a superseded request. If that has failed, a skipped leaf would hide it."""
+    reason = f"{approval} was superseded by a newer run"
+    remedy = f"{DECIDED_REMEDY}trigger a new run."
+    return Denial(
+        "upstream_failed" if has_failed else "skipped", approval, reason, "superseded", remedy, excluded
+    )
 
 
 def advise_clearing_item(skip: Denial, task_ids: Sequence[str], map_index: int) -> Denial:

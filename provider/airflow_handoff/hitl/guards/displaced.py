@@ -10,8 +10,8 @@ from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from airflow_handoff.hitl.guards import denials
+from airflow_handoff.hitl.guards.decisions import DISPLACED, Evidence, InstanceDecision
 from airflow_handoff.hitl.guards.edits import OtherVersion
-from airflow_handoff.hitl.guards.evidence import DISPLACED, Evidence, InstanceDecision
 from airflow_handoff.hitl.guards.graph import Graph, Node
 from airflow_handoff.hitl.guards.joins import Choices
 
@@ -29,7 +29,10 @@ class _NewChild(NamedTuple):
 def mark_displaced_approvals(
     graph: Graph, evidence: Mapping[str, Evidence], choices: Choices
 ) -> Mapping[str, Evidence]:
-    """Return *evidence* with the state ``DISPLACED`` for these approvals."""
+    """Return *evidence* with the state ``DISPLACED`` for these approvals.
+
+    An edit turns ``choose >> ask`` into ``choose >> check >> ask``, after ``choose`` has picked ``ask``.
+    """
     new_children = list(_list_new_children(graph, evidence, choices))
     if not new_children:
         return evidence

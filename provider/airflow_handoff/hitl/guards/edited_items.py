@@ -37,6 +37,8 @@ def add_new_tasks(
 ) -> ItemMatches:
     """Extend what all *records* agree on to the tasks that some of them do not know.
 
+    If an edit adds ``notify[items]`` after ``ask[items]``, it has the indexes that were decided.
+
     :param old_graphs: The other Dag versions in which instances of *decider* have finished.
     """
     items = functools.reduce(ItemMatches.merge_with, records)

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
-from airflow_handoff.hitl.guards import rejections
 from airflow_handoff.hitl.guards.consequences import (
     Consequences,
     OpenRequest,
@@ -13,11 +12,11 @@ from airflow_handoff.hitl.guards.consequences import (
     is_excluded,
     is_skip_certain,
 )
-from airflow_handoff.hitl.guards.evidence import InstanceDecision, infer_rejection_routing
+from airflow_handoff.hitl.guards.decisions import InstanceDecision
 from airflow_handoff.hitl.guards.graph import Graph, Node
+from airflow_handoff.hitl.guards.rejections import RejectionPlan, plan_rejection
 from airflow_handoff.hitl.guards.routing import Routing
 from airflow_handoff.hitl.guards.trigger_rules import SUCCESS, apply_trigger_rule
-from airflow_handoff.hitl.policy_fields import BRANCH, CONTINUE
 from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.state import RequestKind, RequestState
 from airflow_handoff.hitl.task_rules import TaskRules
@@ -129,47 +128,29 @@ def simulate_decisions(graph: Graph, node: Node, question: QuestionKind) -> dict
     if not rules.is_routing_known:
         return {}
     if question.kind == "approval":
-        decisions = simulate_approval(graph, node, rules)
-        rejection = decisions.pop(REJECT, None)
-        if rejection and not question.can_be_revised:
-            decisions[REJECT] = _fail_unless_work_stops(graph, node, rejection)
-        return decisions
+        return _simulate_approval(graph, node, question)
     mapping = dict(rules.options_mapping)
     branches = {option: node.find_branch_tasks(mapping.get(option, option)) for option in options}
     return {option: _follow_branch(graph, node, branch) for option, branch in branches.items() if branch}
 
 
-def simulate_approval(graph: Graph, node: Node, rules: TaskRules) -> dict[str, InstanceDecision]:
-    """Return the records that the arguments ask for. A rejection may have to fail the task instead."""
-    on_reject = rules.on_reject or "skip"
-    passes = InstanceDecision("success")
-    if on_reject == CONTINUE:
-        return {APPROVE: passes, REJECT: passes}
-    branch = node.find_branch_tasks(on_reject.removeprefix(BRANCH)) if on_reject.startswith(BRANCH) else None
-    if branch == []:
+def _simulate_approval(graph: Graph, node: Node, question: QuestionKind) -> dict[str, InstanceDecision]:
+    plan = plan_rejection(graph, node.task_id)
+    if question.resolved_rules:
+        plan = RejectionPlan(graph, node, question.resolved_rules)
+    if plan.has_branch and not plan.branch_ids:
         return {}
-    approval = (
-        InstanceDecision("success", Routing(frozenset(branch), reject_policy="all")) if branch else passes
-    )
-    if on_reject == "fail" or rules.fail_on_reject:
-        return {APPROVE: approval, REJECT: InstanceDecision("failed")}
-    routing = infer_rejection_routing(graph, node, rules)
-    if branch:
-        return {APPROVE: approval, REJECT: _follow_branch(graph, node, branch, routing.reject_policy)}
-    return {APPROVE: approval, REJECT: InstanceDecision("success", routing)}
+    routing = Routing(frozenset(plan.branch_ids), reject_policy="all") if plan.has_branch else None
+    decisions = {APPROVE: InstanceDecision("success", routing)}
+    if not question.can_be_revised:
+        decisions[REJECT] = plan.decision
+    return decisions
 
 
-def _fail_unless_work_stops(graph: Graph, node: Node, rejection: InstanceDecision) -> InstanceDecision:
-    routing = rejection.routing
-    if routing is None or not (task_ids := rejections.find_unstopped_tasks(graph, node, routing)):
-        return rejection
-    return InstanceDecision("failed", rejections.route_failure(graph, node, routing, task_ids))
-
-
-def _follow_branch(graph: Graph, node: Node, branch: Sequence[str], policy: str = "all") -> InstanceDecision:
+def _follow_branch(graph: Graph, node: Node, branch: Sequence[str]) -> InstanceDecision:
     """Exclude the other children, except for the joins downstream of the branch."""
-    followed = set(branch).union(*(graph.find_relatives(name, upstream=False) for name in branch))
-    return InstanceDecision("success", Routing(node.children - followed, reject_policy=policy))
+    excluded_ids = node.children - graph.add_downstream(branch)
+    return InstanceDecision("success", Routing(excluded_ids, reject_policy="all"))
 
 
 class BlockedWork(NamedTuple):
@@ -187,6 +168,8 @@ class BlockedWork(NamedTuple):
 
 def find_blocked_work(run: OpenRequest, task_states: TaskStates, *, may_fail: bool) -> BlockedWork | None:
     """Return the tasks that a failure stops, or else the request's children if none of them can start.
+
+    In ``[tests, ask] >> deploy``, no answer can start ``deploy`` once ``tests`` has failed.
 
     :param may_fail: Whether an answer can fail the request's task, which some trigger rules wait for.
     """

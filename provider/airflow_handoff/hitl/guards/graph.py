@@ -57,7 +57,7 @@ class Node:
     literal_lists: tuple[list[Any], ...] = ()
     literal_dictionaries: tuple[dict[str, Any], ...] = ()
 
-    @property
+    @cached_property
     def is_mapped(self) -> bool:
         """Whether it has map indexes."""
         return bool(self.expand_inputs)
@@ -87,7 +87,7 @@ class Node:
         """Return whether both tasks are in the same mapped task groups, and so have the same indexes."""
         return bool(self.groups) and self.groups == other.groups
 
-    @property
+    @cached_property
     def trigger_rule(self) -> str:
         """The trigger rule."""
         return str(self.arguments.get("trigger_rule") or "all_success")
@@ -178,7 +178,10 @@ class Graph:
         )
 
     def find_indirect_setups(self, node: Node) -> list[Node]:
-        """Return the setups beyond its parents that Airflow requires: those that are not yet torn down."""
+        """Return the setups beyond its parents that Airflow requires: those that are not yet torn down.
+
+        In ``ask >> setup >> work >> pay{all_done}``, ``pay`` needs ``setup``, and so ``ask``.
+        """
         if not self._setups:
             return []
         upstream_setup_ids = (self._setups & self.find_relatives(node.task_id, upstream=True)) - node.parents
@@ -207,6 +210,10 @@ class Graph:
             pending += neighbor_ids - relative_ids
             relative_ids |= neighbor_ids
         return relative_ids
+
+    def add_downstream(self, task_ids: Collection[str]) -> set[str]:
+        """Return these tasks and all that come after them."""
+        return set(task_ids).union(*(self.find_relatives(name, upstream=False) for name in task_ids))
 
 
 def cache_on_graph(
@@ -360,10 +367,9 @@ def _find_xcom_references(value: Any) -> Iterator[tuple[str, str]]:
 
 def find_tasks_mapped_over(graph: Graph, decider: Node, producers: set[str]) -> frozenset[str]:
     """Return the tasks that expand over results of *producers*, and not also over the input of *decider*."""
-    nodes = (node for node in graph.nodes.values() if node.producers & producers)
-    return frozenset(
-        node.task_id for node in nodes if decider.is_mapped and not node.producers & decider.producers
-    )
+    nodes = graph.nodes.values() if decider.is_mapped else ()
+    readers = (node for node in nodes if node.producers & producers)
+    return frozenset(node.task_id for node in readers if not node.producers & decider.producers)
 
 
 def find_branch_tasks(task_id: str, children: Collection[str], rules: TaskRules, name: str) -> list[str]:

@@ -133,6 +133,7 @@ class IndexMatcher:
 
         An instance that returns nothing moves the later items of a task that expands over it, and a short
         ``zip`` moves those of a cross product. ``None`` means that the indexes cannot be matched.
+        In ``ask[prepare[items]] >> pay[items]``, ``prepare`` must have returned a value for every item.
         """
         if zipped_producers := _find_zipped_producers(task):
             producers_with_gaps = {name for name in self.downstream if self.get_mapping(name).axes}
@@ -154,7 +155,10 @@ class IndexMatcher:
         return None
 
     def find_absent_tasks(self, excluded: Collection[str], *, has_result: bool) -> frozenset[str]:
-        """Return those of the excluded tasks that have no instance for the decided item."""
+        """Return those of the excluded tasks that have no instance for the decided item.
+
+        In ``pay[review[items]]``, where ``review`` withholds a rejected result, that is ``pay``.
+        """
         if not self.decider.axes:
             return frozenset()
         tasks = self._list_mapped_outside_group(excluded)

@@ -11,14 +11,9 @@ from typing import NamedTuple
 
 from airflow_handoff.hitl.guards import trigger_rules
 from airflow_handoff.hitl.guards.branches import Branch, Choice, find_branches, presume_skipped_tasks
-from airflow_handoff.hitl.guards.evidence import (
-    NOT_ASKED,
-    Evidence,
-    InstanceDecision,
-    find_tasks_stopped_by_rejection,
-    has_same_indexes,
-)
+from airflow_handoff.hitl.guards.decisions import NOT_ASKED, Evidence, InstanceDecision, has_same_indexes
 from airflow_handoff.hitl.guards.graph import Graph, Node
+from airflow_handoff.hitl.guards.rejections import plan_rejection
 from airflow_handoff.hitl.guards.routing import NEED_ONE_SUCCESS
 
 #: The choices of each branch by map index.
@@ -39,7 +34,10 @@ class Join(NamedTuple):
 
 
 def find_join(graph: Graph, node: Node) -> Join | None:
-    """Describe a task as a join, or return ``None`` if no branch affects which of its parents count."""
+    """Describe a task as a join, or return ``None`` if no branch affects which of its parents count.
+
+    In ``choose >> [ask, auto] >> pay{min_one}``, ``pay`` is a join and ``ask`` is its gate.
+    """
     if node.trigger_rule not in (*NEED_ONE_SUCCESS, *trigger_rules.ACCEPT_SKIPS):
         return None
     if node.trigger_rule == "one_success" and node.producers & node.parents:
@@ -49,11 +47,15 @@ def find_join(graph: Graph, node: Node) -> Join | None:
     if not branches:
         return None
     approvals = decider_ids & frozenset().union(*(branch.approvals for branch in branches))
-    gates = frozenset(
-        name for name in approvals if node.task_id in find_tasks_stopped_by_rejection(graph, name)
-    )
+    gates = frozenset(name for name in approvals if stops_join(graph, name, node))
     gates = gates.difference(*(graph.upstream_deciders[name] for name in gates))
     return Join(node, branches, approvals, gates)
+
+
+def stops_join(graph: Graph, decider_id: str, node: Node) -> bool:
+    """Return whether a rejection stops a task that Airflow would run after a skipped parent."""
+    accepts_skips = node.trigger_rule in trigger_rules.ACCEPT_SKIPS
+    return accepts_skips and node.task_id in plan_rejection(graph, decider_id).stopped_ids
 
 
 class JoinCheck:
@@ -71,7 +73,11 @@ class JoinCheck:
         return {index for branch in branches for index in self.choices.get(branch.task_id, ())}
 
     def find_counting_parents(self, join: Join, index: int | None) -> frozenset[str] | None:
-        """Return the parents of which one must count for an instance of a join, or ``None`` to need none."""
+        """Return the parents of which one must count for an instance of a join, or ``None`` to need none.
+
+        In ``choose >> [ask >> prepare, auto] >> pay{min_one}``, only ``prepare`` counts if ``ask`` was
+        chosen.
+        """
         node = join.node
         untaken_ids = self._find_untaken_tasks(join, index)
         taken_parents = node.parents - untaken_ids
@@ -108,7 +114,7 @@ class JoinCheck:
             known = dict.fromkeys(skipped, trigger_rules.SKIPPED)
             untaken_ids = trigger_rules.find_stopped_tasks(self.graph, known)
             for name in approved & untaken_ids:  # An Op's mark opens its path after all.
-                untaken_ids -= {name, *self.graph.find_relatives(name, upstream=False)}
+                untaken_ids -= self.graph.add_downstream([name])
             self._untaken_tasks[skipped, approved] = untaken_ids
         return self._untaken_tasks[skipped, approved]
 
@@ -126,7 +132,10 @@ class JoinCheck:
         return set.intersection(*skipped_by_instance)
 
     def _is_bypassed(self, join: Join, approval_id: str, index: int | None) -> bool:
-        """Return whether the Dag itself has skipped an approval, by its timeout or before it asked."""
+        """Return whether the Dag itself has skipped an approval, by its timeout or before it asked.
+
+        In ``choose >> [ask(on_timeout="skip"), auto] >> pay{none_failed}``, a timeout lets ``pay`` run.
+        """
         is_choice_revoked = any(
             choice.is_revoked
             for branch in join.branches

@@ -45,6 +45,7 @@ def derive_item_matches(graph: Graph, decider: Node, instances: Collection[TaskR
 
     A task with as many instances matches if it expands over the same input, or if a decision skipped it by
     index. Nothing matches if the XComs were deleted instead.
+    In ``ask[items] >> pay[items]``, ``pay`` matches.
     """
     routings = [records.routing for records in instances if records.routing is not None]
     without_result = {decider.task_id} if withholds_result(decider.arguments) else set()

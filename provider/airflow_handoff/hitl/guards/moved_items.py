@@ -19,6 +19,8 @@ def deny_moved_item(
 ) -> denials.Denial | None:
     """Return a failure if the answer for a map index may have been about another item than *task* now gets.
 
+    In ``ask[regions] >> deploy[regions]``, an edit turns ``["us", "eu"]`` into ``["eu", "us"]``.
+
     :param asked_in: The version in which the request opened, or ``None`` if it is no longer stored.
     """
     name = decider.task_id

@@ -1,163 +1,238 @@
-"""Find the tasks that skipping does not stop after a rejection, so that the approval must fail instead."""
+"""Plan what a rejection does. The task, the start check, the pages and ``handoff check`` read this plan."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Mapping
+from dataclasses import replace
 from functools import cached_property
 
-from airflow_handoff.hitl.guards import branches
-from airflow_handoff.hitl.guards.consequences import Consequences, OpenRequest, is_excluded, picks_paths
-from airflow_handoff.hitl.guards.evidence import InstanceDecision, infer_rejection_routing
-from airflow_handoff.hitl.guards.graph import Graph, Node, cache_on_graph
-from airflow_handoff.hitl.guards.routing import Routing
-from airflow_handoff.hitl.guards.trigger_rules import ACCEPT_SKIPS, FAILED, SKIPPED, find_stopped_tasks
-from airflow_handoff.hitl.policy_fields import CONTINUE
-from airflow_handoff.hitl.task_rules import JOIN_RULES
+from airflow_handoff.hitl.guards.consequences import OpenRequest, is_excluded
+from airflow_handoff.hitl.guards.decisions import InstanceDecision
+from airflow_handoff.hitl.guards.explained_joins import JoinFinder
+from airflow_handoff.hitl.guards.graph import (
+    Graph,
+    Node,
+    cache_on_graph,
+    find_tasks_mapped_over,
+    withholds_result,
+)
+from airflow_handoff.hitl.guards.routing import NEED_ONE_SUCCESS, Routing
+from airflow_handoff.hitl.guards.trigger_rules import (
+    AFTER_FAILURE,
+    ANY_STATE,
+    FAILED,
+    MIN_ONE_SUCCESS,
+    SKIPPED,
+    SUCCESS,
+    States,
+    find_stopped_tasks,
+)
+from airflow_handoff.hitl.policy_fields import BRANCH, CONTINUE
+from airflow_handoff.hitl.task_rules import TaskRules
 
-#: A join with this rule waits for the approval's path, and its author may expect it to need that path.
-STOPPED_JOIN_RULE = "none_failed_min_one_success"
-_FAILURE_RULES = ("one_failed", "all_failed")
+_ALWAYS_RUN = ("all_done", "always")
 
 
-class JoinFinder:
-    """Finds the tasks in which the path through a request meets a path around it."""
+class RejectionPlan:
+    """What a rejection in an approval or a summary does, and with it a mark as skipped and a newer run.
 
-    def __init__(self, run: OpenRequest) -> None:
-        self._run = run
-        self._graph = run.graph
-        self._request_id = run.node.task_id
+    :param rules: Its arguments. Those of an open request can differ from the serialized ones.
+    """
 
-    def iter_joins(self, task_ids: Iterable[str]) -> Iterator[Node]:
-        """Yield the joins whose trigger rule has another explanation than the request."""
-        for node in map(self._graph.nodes.__getitem__, task_ids):
-            if node.trigger_rule not in JOIN_RULES or node.kind in ("summary", "gate"):
-                continue
-            if node.arguments.get("_is_empty") and not (node.children or node.arguments.get("outlets")):
-                continue
-            is_explained = node.task_id in self._run.node.rules.explained_joins
-            if is_explained or node.parents & self._upstream_ids or self._follows_branch(node):
-                yield node
+    def __init__(self, graph: Graph, node: Node, rules: TaskRules) -> None:
+        self._graph = graph
+        self.node = node
+        self._rules = rules
+        self.is_set_to_fail = rules.fail_on_reject or rules.on_reject == "fail"
+        self.continues = rules.on_reject == CONTINUE
+        self.has_branch = (rules.on_reject or "").startswith(BRANCH)
 
-    def iter_running_joins(
-        self, consequences: Consequences, skipped_ids: Collection[str] = ()
-    ) -> Iterator[Node]:
-        """Yield the joins that run although all their parents on the request's path are skipped.
+    @cached_property
+    def _downstream(self) -> list[Node]:
+        task_ids = self._graph.find_relatives(self.node.task_id, upstream=False)
+        return [self._graph.nodes[name] for name in task_ids]
 
-        :param skipped_ids: The skipped tasks that are not downstream of the request.
+    @cached_property
+    def branch_ids(self) -> list[str]:
+        """The tasks that ``on_reject`` names."""
+        name = (self._rules.on_reject or "").removeprefix(BRANCH)
+        return self.node.find_branch_tasks(name) if self.has_branch else []
+
+    @cached_property
+    def skips(self) -> Routing:
+        """What it skips, unless it fails the task.
+
+        In ``ask(on_reject="branch:notify") >> [notify, pay, summary]``, only ``pay`` is skipped.
         """
-        candidates = list(consequences.running)
-        if not self._run.node.is_mapped:  # For these, only a failure elsewhere could stop the join.
-            nodes = self._graph.nodes
-            candidates += (
-                name for name in consequences.uncertain if self.find_successful_parents(nodes[name])
-            )
-        for join in self.iter_joins(candidates):
-            path_parents = join.parents - self._list_other_parents(join)
-            is_path_skipped = not path_parents.difference(skipped_ids, consequences.skipped)
-            if is_path_skipped and join.task_id not in self._run.early_tasks:
-                yield join
+        graph = self._graph
+        node = self.node
+        if self.continues:
+            return Routing(frozenset())
+        all_levels = self._rules.ignore_downstream_trigger_rules and not self.has_branch
+        targets = self._downstream if all_levels else [graph.nodes[name] for name in node.children]
+        summary_ids = [task.task_id for task in targets if task.kind == "summary" and node.kind != "summary"]
+        skipped_ids = frozenset(task.task_id for task in targets if not task.arguments.get("is_teardown"))
+        skipped_ids -= graph.add_downstream([*self.branch_ids, *summary_ids])
+        without_result = {node.task_id} if withholds_result(node.arguments) else set()
+        absent_ids = find_tasks_mapped_over(graph, node, without_result)
+        policy = self._rules.reject_policy or "any"
+        return Routing(skipped_ids, node.children - skipped_ids, all_levels, policy, absent_ids)
 
-    def find_successful_parents(self, join: Node) -> set[str]:
-        """Return the parents beside the request's path that succeed while it is waiting."""
-        return self._list_other_parents(join) & self._run.successful_ids
+    @cached_property
+    def unstopped_ids(self) -> list[str]:
+        """The tasks because of which it fails the task, although its arguments ask for a skip.
 
-    def _list_other_parents(self, join: Node) -> set[str]:
-        return {
+        In ``total >> ask >> prepare >> pay{min_one}`` with ``total >> pay``, that is ``pay``.
+        """
+        rules = self.node.rules
+        can_fail = rules.kind == "approval" or self.node.kind == "summary"
+        if not can_fail or self.continues or self.is_set_to_fail:
+            return []
+        join_ids = self._strict_join_ids and self._strict_join_ids & self.running_joins.keys()
+        return sorted(join_ids.union(rules.unstopped_tasks))
+
+    @cached_property
+    def running_joins(self) -> dict[str, set[str]]:
+        """The explained joins that skipping does not stop, each with the parents that start it."""
+        run = OpenRequest(self._graph, self.node)
+        finder = JoinFinder(run)
+        joins = finder.iter_running_joins(run.follow_decision(InstanceDecision("success", self.skips)))
+        return {join.task_id: finder.find_starting_parents(join) for join in joins}
+
+    @cached_property
+    def _strict_join_ids(self) -> set[str]:
+        """The joins that wait for the approval's path, and whose author may expect them to need it."""
+        join_ids = {task.task_id for task in self._downstream if task.trigger_rule == MIN_ONE_SUCCESS}
+        return join_ids.difference(self.node.rules.intended_joins)
+
+    @cached_property
+    def decision(self) -> InstanceDecision:
+        """The state and the routing that the task leaves."""
+        if self.continues:
+            return InstanceDecision("success")
+        if self.is_set_to_fail:
+            return InstanceDecision("failed")
+        if self.unstopped_ids:
+            return InstanceDecision("failed", self._route_failure())
+        return InstanceDecision("success", self.skips)
+
+    def _route_failure(self) -> Routing:
+        """Exclude the tasks that a skip would have stopped, and whose trigger rules ignore a failure.
+
+        In ``ask >> prepare{all_done} >> pay{min_one}``, the failure would otherwise start ``prepare``.
+        """
+        graph = self._graph
+        after_failure = OpenRequest(graph, self.node).follow_decision(InstanceDecision("failed"))
+        unwanted_ids = self._find_excluded(self.skips).union(self.unstopped_ids)
+        excluded_ids = frozenset(
             name
-            for name in join.parents - {self._request_id}
-            if self._request_id not in self._graph.upstream_deciders[name]
-        }
+            for name in (*after_failure.running, *after_failure.uncertain)
+            if name in unwanted_ids and graph.nodes[name].trigger_rule not in AFTER_FAILURE
+        )
+        # Skipping a task that the failure stops would hide the failure from the tasks after it.
+        excluded_ids -= find_stopped_tasks(graph, {self.node.task_id: FAILED})
+        return Routing(excluded_ids, reject_policy=self.skips.reject_policy)
+
+    def _find_excluded(self, routing: Routing | None) -> set[str]:
+        return set(routing.skipped - routing.absent) if routing else set()
 
     @cached_property
-    def _upstream_ids(self) -> set[str]:
-        return self._graph.find_relatives(self._request_id, upstream=True)
+    def stopped_ids(self) -> frozenset[str]:
+        """The tasks that it stops, whatever the other tasks do.
 
-    def _follows_branch(self, join: Node) -> bool:
-        """Return whether a branch goes around the request, or comes before a join after or beside it."""
-        if self._is_after_branch:
-            return True
-        ancestor_ids = self._graph.find_relatives(join.task_id, upstream=True)
-        other_ids = ancestor_ids - self._upstream_ids - {self._request_id}
-        return any(picks_paths(self._graph.nodes[name]) for name in other_ids)
+        In ``ask >> prepare >> pay{none_failed}``, ``pay`` is stopped only with ``fail_on_reject=True``.
+        """
+        known = dict.fromkeys(self._find_excluded(self.decision.routing), SKIPPED)
+        if self.decision.state == "failed":
+            return self._find_stopped({**known, self.node.task_id: FAILED}, SUCCESS).union(self.unstopped_ids)
+        return self._find_stopped(known, ANY_STATE)
 
-    @cached_property
-    def _is_after_branch(self) -> bool:
-        """Whether a branch can go around the request. A short circuit follows all its paths or none."""
-        return bool(self._run.assumed_branches) or any(
-            self._request_id in branch.approvals and picks_paths(branch.node)
-            for branch in branches.find_branches(self._graph).values()
+    def _find_stopped(self, known: Mapping[str, States], others: States) -> frozenset[str]:
+        """In ``ask[x] >> book[x] >> pay{min_one}``, ``pay`` is not stopped, as another item may start it."""
+        is_failure = known.get(self.node.task_id) == FAILED
+        served_ids = [
+            task.task_id
+            for task in self._downstream
+            if self.node.is_mapped and _may_run_for_other_items(self._graph, self.node, task, is_failure)
+        ]
+        stopped_ids = find_stopped_tasks(
+            self._graph, {**dict.fromkeys(served_ids, others), **known}, others=others
+        )
+        return frozenset(
+            task.task_id
+            for task in self._downstream
+            if task.task_id in stopped_ids
+            and task.kind != "summary"
+            and not task.arguments.get("is_teardown")
         )
 
+    @cached_property
+    def after_mark(self) -> Routing | None:
+        """What a mark as skipped excludes. Skipping alone would start the joins that a failure stops."""
+        if self.continues:
+            return None
+        return replace(self.skips, skipped=self.skips.skipped | self.stopped_ids)
 
-def find_unstopped_tasks(graph: Graph, node: Node, routing: Routing) -> list[str]:
-    """Return the tasks because of which a rejection with this *routing* fails its approval or summary."""
-    task_ids = set(node.rules.unprotected_tasks)
-    downstream_ids = graph.find_relatives(node.task_id, upstream=False)
-    join_ids = {name for name in downstream_ids if graph.nodes[name].trigger_rule == STOPPED_JOIN_RULE}
-    join_ids.difference_update(node.rules.intended_joins)
-    if join_ids:
-        run = OpenRequest(graph, node)
-        consequences = run.follow_decision(InstanceDecision("success", routing))
-        task_ids |= join_ids & {join.task_id for join in JoinFinder(run).iter_running_joins(consequences)}
-    return sorted(task_ids)
+    @cached_property
+    def after_superseding(self) -> Routing:
+        """What a newer run excludes. In ``ask >> log{all_done} >> pay``, only ``log`` runs."""
+        nodes = self._graph.nodes
+        task_ids = frozenset(name for name in self.stopped_ids if nodes[name].trigger_rule not in _ALWAYS_RUN)
+        absent_ids = find_tasks_mapped_over(self._graph, self.node, {self.node.task_id})
+        return Routing(task_ids, reject_policy=self.skips.reject_policy, absent=absent_ids)
+
+    @cached_property
+    def after_failed_superseding(self) -> Routing:
+        """What it excludes if the superseded task fails: also the tasks that only a failure starts.
+
+        In ``ask >> deploy >> rollback{one_failed}``, ``rollback`` would undo the newer deployment.
+        """
+        skipped_ids = self.after_superseding.skipped
+        known = dict.fromkeys([self.node.task_id, *skipped_ids], SKIPPED)
+        return Routing(skipped_ids | self._find_stopped(known, SUCCESS), absent=self.after_superseding.absent)
+
+    @property
+    def started_by_failure(self) -> Routing:
+        """The part of :attr:`after_failed_superseding` that Airflow itself would not stop."""
+        routing = self.after_failed_superseding
+        stopped_ids = find_stopped_tasks(self._graph, {self.node.task_id: FAILED})
+        return replace(routing, skipped=routing.skipped - stopped_ids - routing.absent)
+
+    @cached_property
+    def explained_item_joins(self) -> frozenset[str]:
+        """The explained joins that would run although every item of a mapped approval is rejected.
+
+        In ``items >> ask[items] >> book[items] >> pay{min_one}`` with ``items >> pay``, that is ``pay``.
+        """
+        graph = self._graph
+        node = self.node
+        stops_items = self._rules.is_routing_known and not (self.continues or self.has_branch)
+        if not (node.is_mapped and self._rules.kind == "approval" and stops_items and self._strict_join_ids):
+            return frozenset()
+        rejection = InstanceDecision("success", self.skips)
+        excluded_ids = [
+            task.task_id for task in self._downstream if is_excluded(graph, node, task, rejection)
+        ]
+        stopped_ids = find_stopped_tasks(graph, dict.fromkeys(excluded_ids, SKIPPED))
+        downstream_ids = {task.task_id for task in self._downstream}
+        join_ids = [
+            name
+            for name in self._strict_join_ids - stopped_ids - node.children
+            if graph.nodes[name].parents & downstream_ids <= stopped_ids
+        ]
+        return frozenset(join.task_id for join in JoinFinder(OpenRequest(graph, node)).iter_joins(join_ids))
+
+
+def _may_run_for_other_items(graph: Graph, approval: Node, task: Node, is_failure: bool) -> bool:
+    needs_one = task.trigger_rule in NEED_ONE_SUCCESS and not (
+        is_failure and task.trigger_rule == MIN_ONE_SUCCESS
+    )
+    has_mapped_parent = any(graph.nodes[name].is_mapped for name in task.parents)
+    return needs_one and has_mapped_parent and not task.has_same_groups(approval)
 
 
 @cache_on_graph(max_entries=1024)
-def find_protected_joins(graph: Graph, approval_id: str) -> frozenset[str]:
-    """Return the tasks that accept skips, but that a rejection excludes or stops by failing the approval."""
-    approval = graph.nodes[approval_id]
-    if approval.rules.kind != "approval" or approval.rules.on_reject == CONTINUE:
-        return frozenset()
-    routing = infer_rejection_routing(graph, approval)
-    rejection = InstanceDecision("success", routing)
-    unstopped_ids = find_unstopped_tasks(graph, approval, routing)
-    return frozenset(
-        task.task_id
-        for task in map(graph.nodes.__getitem__, graph.find_relatives(approval_id, upstream=False))
-        if task.trigger_rule in ACCEPT_SKIPS
-        and (task.task_id in unstopped_ids or rejection.excludes(graph, approval, task))
-    )
-
-
-@cache_on_graph(max_entries=1024)
-def find_batch_joins(graph: Graph, approval_id: str) -> frozenset[str]:
-    """Return the joins that would run although every item of a mapped approval has skipped its work."""
-    approval = graph.nodes[approval_id]
-    rules = approval.rules
-    stops_work = rules.is_routing_known and rules.on_reject in (None, "skip", "fail")
-    if not (approval.is_mapped and rules.kind == "approval" and stops_work):
-        return frozenset()
-    downstream_ids = graph.find_relatives(approval_id, upstream=False)
-    rejection = InstanceDecision("success", infer_rejection_routing(graph, approval))
-    excluded_ids = [
-        name for name in downstream_ids if is_excluded(graph, approval, graph.nodes[name], rejection)
-    ]
-    stopped_ids = find_stopped_tasks(graph, dict.fromkeys(excluded_ids, SKIPPED))
-    join_ids = [
-        node.task_id
-        for node in map(graph.nodes.__getitem__, downstream_ids - stopped_ids - set(rules.intended_joins))
-        if node.trigger_rule == STOPPED_JOIN_RULE
-        and approval_id not in node.parents
-        and node.parents & downstream_ids <= stopped_ids
-    ]
-    if not join_ids:
-        return frozenset()
-    return frozenset(join.task_id for join in JoinFinder(OpenRequest(graph, approval)).iter_joins(join_ids))
-
-
-def route_failure(graph: Graph, node: Node, routing: Routing, unstopped_ids: Collection[str]) -> Routing:
-    """Return the routing of that failure, which excludes the tasks whose trigger rules ignore it.
-
-    Otherwise a task with ``all_done``, which the rejection would have skipped, would run instead.
-    """
-    after_failure = OpenRequest(graph, node).follow_decision(InstanceDecision("failed"))
-    rejection = InstanceDecision("success", routing)
-    excluded_ids = frozenset(
-        task.task_id
-        for task in map(graph.nodes.__getitem__, (*after_failure.running, *after_failure.uncertain))
-        if task.trigger_rule not in _FAILURE_RULES
-        and (task.task_id in unstopped_ids or rejection.excludes(graph, node, task))
-    )
-    # Skipping a task that the failure stops would hide the failure from the tasks after it.
-    excluded_ids -= find_stopped_tasks(graph, {node.task_id: FAILED})
-    return Routing(excluded_ids, reject_policy=routing.reject_policy)
+def plan_rejection(graph: Graph, task_id: str) -> RejectionPlan:
+    """Return the plan of a deciding task."""
+    node = graph.nodes[task_id]
+    return RejectionPlan(graph, node, node.rules)

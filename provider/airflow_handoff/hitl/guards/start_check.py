@@ -12,9 +12,7 @@ from typing import NamedTuple
 
 from airflow_handoff.hitl.guards import denials as reasons
 from airflow_handoff.hitl.guards.consequences import picks_paths
-from airflow_handoff.hitl.guards.denials import Denial
-from airflow_handoff.hitl.guards.displaced import mark_displaced_approvals
-from airflow_handoff.hitl.guards.evidence import (
+from airflow_handoff.hitl.guards.decisions import (
     DISPLACED,
     FINISHED_STATES,
     MARKED,
@@ -23,13 +21,14 @@ from airflow_handoff.hitl.guards.evidence import (
     UNRECORDED,
     Evidence,
     InstanceDecision,
-    find_tasks_stopped_by_rejection,
     has_same_indexes,
 )
+from airflow_handoff.hitl.guards.denials import Denial
+from airflow_handoff.hitl.guards.displaced import mark_displaced_approvals
 from airflow_handoff.hitl.guards.graph import Graph, Node, cache_on_graph
-from airflow_handoff.hitl.guards.joins import Choices, Join, JoinCheck, find_join
+from airflow_handoff.hitl.guards.joins import Choices, Join, JoinCheck, find_join, stops_join
 from airflow_handoff.hitl.guards.moved_items import deny_moved_item
-from airflow_handoff.hitl.guards.rejections import find_batch_joins, find_protected_joins
+from airflow_handoff.hitl.guards.rejections import plan_rejection
 from airflow_handoff.hitl.guards.routing import NEED_ONE_SUCCESS, ItemMatches, Routing, count_votes_needed
 from airflow_handoff.hitl.guards.trigger_rules import ACCEPT_SKIPS, START_EARLY
 
@@ -164,7 +163,11 @@ class StartCheck:
         return [decider for decider in self.deciders if node is self.task or decider.task_id in node.parents]
 
     def _list_superseded(self, node: Node, evidence: Mapping[str, Evidence]) -> list[Node]:
-        """Return the superseded requests upstream of *node*, which can exclude it without being parents."""
+        """Return the superseded requests upstream of *node*, which can exclude it without being parents.
+
+        In ``ask >> prepare >> pay{none_failed} >> book``, marking ``pay`` as successful does not start
+        ``book``.
+        """
         if node.trigger_rule not in ACCEPT_SKIPS:
             return []
         return [
@@ -174,14 +177,19 @@ class StartCheck:
         ]
 
     def _find_unapproved_items(self, node: Node, evidence: Mapping[str, Evidence]) -> Denials:
-        """Return the instances of a join that must not start just because one item has skipped its parent."""
+        """Return the instances of a join that must not start just because one item has skipped its parent.
+
+        In ``ask[items] >> prepare >> pay[items]{min_one}``, ``items`` would start ``pay`` for a pending item.
+        """
         denials: Denials = {None: None}
         for name in sorted(self.graph.upstream_deciders[node.task_id] - node.parents):
             decider = self.graph.nodes[name]
             if not decider.is_mapped or node.shares_group_with(decider):
                 continue
-            join_ids = find_batch_joins(self.graph, name) | find_protected_joins(self.graph, name)
-            if node.task_id not in join_ids:
+            is_explained = node.task_id in plan_rejection(self.graph, name).explained_item_joins
+            if not (
+                is_explained or (decider.rules.kind == "approval" and stops_join(self.graph, name, node))
+            ):
                 continue
             by_item = {
                 index: _deny_item(decider, node, decision)
@@ -197,7 +205,10 @@ class StartCheck:
         return denials
 
     def _has_parallel_approval(self, decider: Node, node: Node, evidence: Mapping[str, Evidence]) -> bool:
-        """Return whether a request that is neither before nor after *decider* has been approved."""
+        """Return whether a request that is neither before nor after *decider* has been approved.
+
+        In ``[ask[x] >> prepare, other[x] >> book] >> pay{min_one}``, either approval suffices.
+        """
         upstream = self.graph.upstream_deciders
         other_ids = upstream[node.task_id] - upstream[decider.task_id] - {decider.task_id}
         return any(
@@ -207,15 +218,11 @@ class StartCheck:
             for decision in evidence[name].decisions.values()
         )
 
-    def _is_excluded(self, decider: Node, node: Node, decision: InstanceDecision) -> bool:
-        """A superseded or marked request is skipped, so it excludes the joins that a failure stops."""
-        is_skipped = decision.state in (SUPERSEDED, "skipped") and not decision.is_passed_over
-        if is_skipped and node.task_id in find_protected_joins(self.graph, decider.task_id):
-            return True
-        return decision.excludes(self.graph, decider, node)
-
     def _find_displaced_gates(self, node: Node, evidence: Mapping[str, Evidence]) -> Denials:
-        """Return the instances of *node* that would take a displaced approval for one that was bypassed."""
+        """Return the instances of *node* that would take a displaced approval for one that was bypassed.
+
+        In ``choose >> check >> ask >> pay{none_failed}``, ``check`` is new, so Airflow has skipped ``ask``.
+        """
         decider_ids = sorted(self.graph.upstream_deciders[node.task_id])
         displaced = [
             (name, index, decision.denial)
@@ -229,8 +236,7 @@ class StartCheck:
         gate_ids = [
             name
             for name in decider_ids
-            if self.graph.nodes[name].kind == "decision"
-            and node.task_id in find_tasks_stopped_by_rejection(self.graph, name)
+            if self.graph.nodes[name].kind == "decision" and stops_join(self.graph, name, node)
         ]
         for name, index, denial in displaced:
             # As for any join, one of several parallel approvals suffices, and the last of a sequence decides.
@@ -248,12 +254,15 @@ class StartCheck:
         return denials
 
     def _find_exclusions(self, decider: Node, node: Node, evidence: Mapping[str, Evidence]) -> Denials:
-        """Return the instances of *node* that the decisions of *decider* exclude."""
+        """Return the instances of *node* that the decisions of *decider* exclude.
+
+        In ``ask[x] >> [pay[x], total]``, one rejection excludes its own ``pay``, and ``total``.
+        """
         decider_evidence = evidence[decider.task_id]
         policies = {
             index: decision.routing.reject_policy
             for index, decision in decider_evidence.decisions.items()
-            if decision.routing and self._is_excluded(decider, node, decision)
+            if decision.routing and decision.excludes(self.graph, decider, node)
         }
         denials = {
             index: _deny_excluded(decider, node, decider_evidence.decisions[index]) for index in policies
@@ -291,7 +300,10 @@ class StartCheck:
         denials_by_task: Mapping[str, Denials],
         evidence: Mapping[str, Evidence],
     ) -> Denials:
-        """Return why *parent* does not count for each instance of *node*."""
+        """Return why *parent* does not count for each instance of *node*.
+
+        In ``ask >> prepare >> pay``, a ``prepare`` that a user has marked as successful does not count.
+        """
         denials = denials_by_task.get(parent.task_id, {None: None})
         if parent.kind:
             decider_denials = self._find_decider_denials(parent, node, evidence)
@@ -339,7 +351,10 @@ class StartCheck:
         return {**denials, None: reasons.fail_without_approval(name, "is missing")}
 
     def _deny_outdated_summary(self, summary: Node, evidence: Mapping[str, Evidence]) -> Denials:
-        """Return the instances of a summary that are outdated, because an approval is pending again."""
+        """Return the instances of a summary that are outdated, because an approval is pending again.
+
+        In ``ask >> summary >> pay``, ``pay`` does not start after ``ask`` alone was cleared.
+        """
         indexes = evidence[summary.task_id].decisions.keys()
         denials: Denials = {}
         for approval in self._list_relevant_deciders(summary):
@@ -363,7 +378,10 @@ class StartCheck:
         return False
 
     def _may_concern_item(self, parent: Node, node: Node, evidence: Mapping[str, Evidence]) -> bool:
-        """Return whether any instance of a parent with other indexes might be about the item of *node*."""
+        """Return whether any instance of a parent with other indexes might be about the item of *node*.
+
+        In ``ask[x] >> pay[y]{min_one}``, every item must be approved.
+        """
         if not (parent.is_mapped and node.is_mapped):
             return False
         if parent.kind:
@@ -439,7 +457,7 @@ def _deny_join(
 def _deny_excluded(decider: Node, node: Node, decision: InstanceDecision) -> Denial:
     name = decider.task_id
     if decision.state == SUPERSEDED:
-        return _deny_superseded(name, excluded=node.task_id)
+        return reasons.stop_superseded(name, node.task_id, has_failed=decision.has_failed)
     if node.task_id in decision.new_paths.unknown:
         return reasons.fail_for_unknown_choice(name, name, decision.made_in)
     return reasons.skip_by_decision(
@@ -457,17 +475,13 @@ def _deny_item(approval: Node, join: Node, decision: InstanceDecision) -> Denial
     return None if decision.state in FINISHED_STATES else _deny_unless_successful(approval.task_id, decision)
 
 
-def _deny_superseded(name: str, excluded: str = "") -> Denial:
-    return reasons.skip_by_decision(name, f"{name} was superseded by a newer run", "superseded", excluded)
-
-
 def _deny_unless_successful(name: str, decision: InstanceDecision) -> Denial | None:
     if decision.state == "success":
         return None
     if decision.state == DISPLACED:
         return decision.denial
     if decision.state == SUPERSEDED:
-        return _deny_superseded(name)
+        return reasons.stop_superseded(name, has_failed=decision.has_failed)
     if decision.state == NOT_ASKED or decision.is_passed_over:
         return reasons.skip_without_request(name)
     if decision.state == "skipped":

@@ -20,8 +20,11 @@ _FAILURES = FAILED | UPSTREAM_FAILED
 
 #: With these trigger rules, a task may start before all its parents have finished.
 START_EARLY = ("always", "one_success", "one_done", "one_failed")
+MIN_ONE_SUCCESS = "none_failed_min_one_success"
 #: With these, a task runs after a skipped parent but not after a failed one. Branches are joined with them.
-ACCEPT_SKIPS = ("none_failed", "none_failed_min_one_success")
+ACCEPT_SKIPS = ("none_failed", MIN_ONE_SUCCESS)
+#: With these, a task handles a failure.
+AFTER_FAILURE = ("one_failed", "all_failed")
 
 #: Whether a task runs, given the final states of its parents.
 _IS_SATISFIED: dict[str, Callable[[States], object]] = {

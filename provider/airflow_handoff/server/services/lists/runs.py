@@ -13,6 +13,7 @@ from airflow_handoff.hitl.question import extract_comment
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Interrupt, RunError, RunStatus
 from airflow_handoff.server.services.lists import approval_keys
+from airflow_handoff.server.services.lists.run_outcome import RunRequest, combine_outcomes
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.users.identity import require_session
 
@@ -47,14 +48,6 @@ class RequestPath(NamedTuple):
 
 #: The record that a task pushes when its request is decided.
 Outcome = Mapping[str, Any]
-
-
-class RunRequest(NamedTuple):
-    """A request of a run, with its approval key and its outcome, which is empty until it is decided."""
-
-    request: StoredRequest
-    key: str
-    outcome: Outcome
 
 
 def _find_run(user: BaseUser, run_path: RunPath) -> records.RunRecord:
@@ -176,15 +169,15 @@ def read_run_status(user: BaseUser, run_path: RunPath) -> RunStatus:
     elif run.state == "failed":
         run_status = "Failed"
         error = _build_run_error(run_requests)
-    decided = [run_request for run_request in run_requests if run_request.outcome]
+    outcome, deciding_request = combine_outcomes(run_requests)
     return RunStatus(
         dag_id=run.dag_id,
         run_id=run.run_id,
         status=run_status,
         interrupt=interrupts[0] if interrupts else None,
         interrupts=interrupts,
-        outcome=decided[-1].outcome["outcome"] if decided else None,
-        comment=_read_deciding_comment(user, decided[-1].request) if decided else None,
+        outcome=outcome,
+        comment=_read_deciding_comment(user, deciding_request) if deciding_request else None,
         error=error,
         **result_fields,
     )

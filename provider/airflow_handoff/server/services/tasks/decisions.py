@@ -11,9 +11,9 @@ from typing import NamedTuple
 from airflow_handoff._store import starts
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.guards import branches, edited_items, evidence, legacy_formats
+from airflow_handoff.hitl.guards.decisions import Evidence, InstanceDecision
 from airflow_handoff.hitl.guards.denials import Denial
 from airflow_handoff.hitl.guards.edits import NewPaths, find_new_paths
-from airflow_handoff.hitl.guards.evidence import Evidence
 from airflow_handoff.hitl.guards.graph import Graph, Node
 from airflow_handoff.hitl.guards.joins import Choices
 from airflow_handoff.hitl.guards.routing import ItemMatches
@@ -114,6 +114,23 @@ def _read_choices(check: StartCheck, versions: RunVersions, record: RequestRecor
             for index, instance_records in records_by_task.get(branch.task_id, {}).items()
         }
         for branch in check.branches
+    }
+
+
+def read_decisions(
+    graph: Graph, record: RequestRecord, task_ids: Collection[str]
+) -> dict[str, dict[int, InstanceDecision]]:
+    """Return what these tasks have decided in the run of *record*, by task and map index."""
+    current = starts.read_run_version(record.dag_id, record.run_id)
+    if current is None or record.task_id not in graph.nodes:
+        return {}
+    instances = _select_instances(graph, record, task_ids)
+    records_by_task = _read_records(instances, RunVersions(current, graph), _may_be_marked)
+    return {
+        name: {
+            index: evidence.derive_decision(graph, graph.nodes[name], one) for index, one in records.items()
+        }
+        for name, records in records_by_task.items()
     }
 
 
