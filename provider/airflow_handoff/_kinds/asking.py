@@ -30,7 +30,7 @@ from airflow_handoff.hitl.replay import QuestionRecord
 from airflow_handoff.hitl.state import RequestState
 
 if TYPE_CHECKING:
-    from airflow_handoff.operators.conversation import AskingFunctionOperator
+    from airflow_handoff._kinds.operators import DecoratedTask
 
 #: The conversation of the function that is running.
 CONVERSATION = contextvars.ContextVar[Conversation | None]("airflow_handoff_conversation", default=None)
@@ -92,7 +92,7 @@ class AskedContent(PlainContent):
 
     def _build_question_state(self, question: Question) -> RequestState:
         session = self.session
-        task = cast("AskingFunctionOperator", session.task)
+        task = cast("DecoratedTask", session.task)
         overrides = question.get_given_fields()
         for name in ("assigned_users", "response_timeout"):
             if overrides[name] is None:

@@ -30,7 +30,7 @@ from airflow_handoff.hitl.question import APPROVE, REJECT, Answer, Question
 from airflow_handoff.hitl.state import CallbackSettings, RequestState
 
 if TYPE_CHECKING:
-    from airflow_handoff.operators.callback import ExternalCallbackOperator
+    from airflow_handoff._kinds.operators import CallbackTask
 
 #: Appended to the request body. These strings are part of stored digests.
 _SYSTEM_ONLY_NOTE = "*Another system answers this, not a person.*"
@@ -68,7 +68,7 @@ class CallbackContent(PlainContent):
 
     def __init__(self, session: RequestSession, queue: EarlyCallbacks) -> None:
         super().__init__(session)
-        self.task = cast("ExternalCallbackOperator", session.task)
+        self.task = cast("CallbackTask", session.task)
         self.queue = queue
 
     def create_state(self, *, is_new_request: bool = False) -> RequestState:

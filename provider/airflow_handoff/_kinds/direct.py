@@ -15,10 +15,10 @@ from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import Refused, validate_answer
 
 if TYPE_CHECKING:
-    from airflow_handoff.operators.hitl import HITLOperator
+    from airflow_handoff._kinds.operators import RequestTask
 
 
-def complete_outside_task(task: HITLOperator, effect: Effect, event: Mapping[str, Any]) -> Any:
+def complete_outside_task(task: RequestTask, effect: Effect, event: Mapping[str, Any]) -> Any:
     """Handle *event* like the standard operator, without pushing XComs or suspending.
 
     :raises ValueError: If the answer is invalid, because there is no request to reopen.

@@ -21,8 +21,8 @@ from airflow_handoff.hitl.state import RequestState
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
+    from airflow_handoff._kinds.operators import ApprovalTask, BranchTask, RequestTask
     from airflow_handoff._kinds.rejections import Rejection
-    from airflow_handoff.operators.hitl import ApprovalOperator, HITLBranchOperator, HITLOperator
 
 
 @dataclass
@@ -34,7 +34,7 @@ class RoutingEffect(Effect, ABC):
     :param has_own_skipping: Whether a subclass overrides ``skip``, ``do_branch`` or ``skip_all_except``.
     """
 
-    task: HITLOperator
+    task: RequestTask
     context: Context
     records: Mapping[str, object]
     skips_tasks: bool
@@ -60,7 +60,7 @@ class ApprovalEffect(RoutingEffect):
     :param withholds_result: Whether the task returns nothing after a rejection.
     """
 
-    task: ApprovalOperator
+    task: ApprovalTask
     withholds_result: bool
 
     @cached_property
@@ -125,7 +125,7 @@ class ApprovalEffect(RoutingEffect):
 class BranchEffect(RoutingEffect):
     """The answer chooses the downstream tasks that run."""
 
-    task: HITLBranchOperator
+    task: BranchTask
 
     def check_question(self, question: Question) -> None:
         """Raise unless each option matches a downstream task."""

@@ -37,18 +37,18 @@ from airflow_handoff.hitl.validation import Refused
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
+    from airflow_handoff._kinds.operators import (
+        ApprovalFunctionTask,
+        DecoratedTask,
+        EntryFunctionTask,
+        FunctionTask,
+        RequestTask,
+    )
     from airflow_handoff._request.definition import RequestArguments
     from airflow_handoff._results.options import ResultOptions
     from airflow_handoff._results.pending import Release
     from airflow_handoff._results.rounds.revisions import ResultReviser
     from airflow_handoff.hitl.verdict import Revised
-    from airflow_handoff.operators.conversation import AskingFunctionOperator
-    from airflow_handoff.operators.hitl import HITLOperator
-    from airflow_handoff.operators.taskflow import (
-        ApprovalFunctionOperator,
-        FunctionOperator,
-        HITLEntryFunctionOperator,
-    )
 
 _UNSET: Any = object()
 #: The resume argument with the fields that an instance of the form's model has prefilled.
@@ -68,7 +68,7 @@ class FunctionRequest(PlainContent):
 
     def __init__(self, session: RequestSession, form_error: str | None) -> None:
         super().__init__(session)
-        task = cast("FunctionOperator", session.task)
+        task = cast("FunctionTask", session.task)
         self.task = task
         self.function: Callable[..., Any] = task.python_callable
         self.form_model: type[BaseModel] | None = task.form_model
@@ -163,7 +163,7 @@ class FunctionRequest(PlainContent):
 class EntryRequest(FunctionRequest):
     """The request of ``@task.hitl_entry``."""
 
-    task: HITLEntryFunctionOperator
+    task: EntryFunctionTask
 
     def find_answer_errors(self, state: RequestState, answer: Answer) -> Sequence[str]:
         """Also require the secrets of the task's model."""
@@ -185,7 +185,7 @@ class EntryRequest(FunctionRequest):
 class ResultRequest(FunctionRequest):
     """The request of ``@task.approval``, which holds the function's result until it is approved."""
 
-    task: ApprovalFunctionOperator
+    task: ApprovalFunctionTask
 
     def __init__(self, session: RequestSession, form_error: str | None, options: ResultOptions) -> None:
         super().__init__(session, form_error)
@@ -390,7 +390,7 @@ def _build_review_form(
     return {**editable, **patch_params, **own_params}
 
 
-def call_decorated_function(operator: FunctionOperator | AskingFunctionOperator, context: Context) -> Any:
+def call_decorated_function(operator: DecoratedTask, context: Context) -> Any:
     """Call the decorated function, passing context values by parameter name as ``@task`` does."""
     values = select_context_values(operator, context)
     value = operator.python_callable(*operator.op_args, **operator.op_kwargs, **values)
@@ -409,7 +409,7 @@ def convert_fields_to_params(form: Mapping[str, FormField]) -> dict[str, Param]:
 
 
 def apply_overrides(
-    operator: HITLOperator, request_args: RequestArguments, overrides: Mapping[str, Any]
+    operator: RequestTask, request_args: RequestArguments, overrides: Mapping[str, Any]
 ) -> RequestArguments:
     """Return the arguments with computed values. ``approve_if`` can read them from the operator."""
     values = dict(overrides)

@@ -20,9 +20,8 @@ from airflow_handoff.hitl.task_rules import ROUTING_ARGUMENTS
 if TYPE_CHECKING:
     from airflow.sdk import BaseOperator, Context
 
+    from airflow_handoff._kinds.operators import SkippingTask
     from airflow_handoff.hitl.guards.graph import Graph
-    from airflow_handoff.operators.hitl import ApprovalOperator
-    from airflow_handoff.operators.summary import ApprovalSummaryOperator
 
 
 @dataclass
@@ -32,7 +31,7 @@ class Rejection:
     :param has_own_skipping: Whether a subclass overrides ``skip``, which then gets the tasks to skip.
     """
 
-    task: ApprovalOperator | ApprovalSummaryOperator
+    task: SkippingTask
     context: Context
     is_set_to_fail: bool
     has_own_skipping: bool = False

@@ -34,13 +34,13 @@ from airflow_handoff.operators import pagelink
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
+    from airflow_handoff._kinds.operators import RequestTask
     from airflow_handoff._request.content import Content, Effect
     from airflow_handoff._request.definition import RequestArguments
     from airflow_handoff._request.runner import RequestRunner
     from airflow_handoff._request.session import RequestSession
     from airflow_handoff.hitl.question import Answer
     from airflow_handoff.hitl.state import RequestState
-    from airflow_handoff.operators.hitl import HITLOperator
 
 
 class RunningOperator(ParsedOperator):
@@ -126,7 +126,7 @@ class RunningOperator(ParsedOperator):
             from airflow_handoff._kinds import direct
 
             return direct.complete_outside_task(
-                cast("HITLOperator", self), self._create_effect(context), event
+                cast("RequestTask", self), self._create_effect(context), event
             )
         return self._create_runner(context, **kept).resume(event)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, Literal, Unpack
+from typing import TYPE_CHECKING, Any, Literal, Unpack, cast
 
 from airflow.sdk import BaseOperator
 
@@ -20,6 +20,7 @@ from airflow_handoff.hitl import task_rules
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
+    from airflow_handoff._kinds.operators import SkippingTask
     from airflow_handoff.operators.keywords import OperatorArguments
 
 Require = Literal["any", "all", "majority"]
@@ -135,7 +136,9 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
         from airflow_handoff._kinds import rejections
 
         rejections.withhold_asset_events(self)
-        rejection = rejections.Rejection(self, context, is_set_to_fail=self.on_reject == "fail")
+        rejection = rejections.Rejection(
+            cast("SkippingTask", self), context, is_set_to_fail=self.on_reject == "fail"
+        )
         rejection.stop_work(result, self.task_id, f"With {approved} of {total} approved, the summary")
         return result
 
