@@ -1,20 +1,29 @@
-"""The History, the CSV and the workbook have the same decisions."""
+"""The History, the CSV, the workbook and the audit API have the same decisions."""
 
 from __future__ import annotations
 
 import csv
 import io
+import re
 from datetime import UTC, datetime, timedelta
 from random import Random
 
 import pytest
+from airflow.api_fastapi.app import get_auth_manager
+from airflow.configuration import conf
+from airflow.models.dagbundle import DagBundleModel
+from airflow.models.team import Team
 from airflow.providers.standard.operators import hitl as standard
+from airflow.utils.session import create_session
 from dev.payments import Payments
+from sqlalchemy import delete
 from tests.model.audit_downloads import download_decisions
 from tests.model.history_pages import read_list_rows
 from tests.model.reviews import Review
 from tests.model.roles import add_user
 
+from airflow_handoff._airflow import apiserver
+from airflow_handoff.compat.versions import HAS_ANSWER_HISTORY
 from airflow_handoff.decorators import Question
 from airflow_handoff.operators.hitl import ApprovalOperator, EscalationStep
 
@@ -27,18 +36,33 @@ def download_csv(run, user):
 
 
 def compare_channels(run, user):
-    """Return the subject and the option of each decision, which must be the same in all three."""
-    listed = [
-        (subject, option)
-        for row in read_list_rows(run, user=user)
-        for subject in _SUBJECTS
-        for word, option in (("Approved", "Approve"), ("Rejected", "Reject"))
-        if subject in row and word in row
-    ]
+    """Return the subject and the option of each decision, which must be the same in all four."""
+    listed = list_history(run, user)
     in_csv = [(row["subject"], row["chosen_options"]) for row in download_csv(run, user)[0]]
-    in_workbook = [(row["Subject"], row["Option"]) for row in download_decisions(run, user)[0]]
-    assert sorted(listed) == sorted(in_csv) == sorted(in_workbook), user
-    return sorted(in_csv)
+    in_workbook = [(row["Subject"] or "", row["Option"]) for row in download_decisions(run, user)[0]]
+    in_api = [(entry["subject"] or "", *entry["chosen_options"]) for entry in read_audit(run, user)]
+    assert listed == sorted(in_csv) == sorted(in_workbook) == sorted(in_api), user
+    return listed
+
+
+def read_audit(run, user):
+    """Unlike ``dag_id``, this filter does not refuse a user without access."""
+    query, entries = {"dag_id_contains": run.dag_id, "full": True, "limit": 5}, []
+    while query.get("cursor", "") is not None:
+        page = run.airflow.call(user, "GET", "/handoff/v1/audit", params=query).json()
+        entries += page["entries"]
+        query["cursor"] = page["next_cursor"]
+    return entries
+
+
+def list_history(run, user):
+    """An answer that is not confirmed has no subject."""
+    decisions = []
+    for row in read_list_rows(run, user=user):
+        subject = next((subject for subject in _SUBJECTS if subject in row), "")
+        assert ("Sent, not confirmed" in row) == (not subject), row
+        decisions.append((subject, re.search("Approve|Reject", row)[0]))
+    return sorted(decisions)
 
 
 def add_auditors(run, other, seed):
@@ -49,39 +73,88 @@ def add_auditors(run, other, seed):
     return [f"{name}_{seed}" for name in scopes]
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.full) for seed in range(1, 8))])
-def test_generated_histories_agree(airflow, seed):
+def build_requests():
+    ApprovalOperator(task_id="a", subject="Alpha?")
+    ApprovalOperator(task_id="b", subject="Beta?", defaults="Reject", response_timeout=timedelta(hours=1))
+    standard.ApprovalOperator(task_id="c", subject="Gamma?")
+
+
+class Story:
+    """Acts on a run, and says which decisions its Dag should have."""
+
+    def __init__(self, run, random):
+        self.run, self.random = run, random
+        #: The decisions as they are listed, and as they will be once the run is deleted.
+        self.decisions, self.lasting = [], []
+
+    def list_steps(self):
+        steps = [
+            self.time_out,
+            lambda: self.answer_twice("a", "Alpha?"),
+            lambda: self.answer_twice("c", "Gamma?"),
+        ]
+        return self.random.sample(steps, len(steps))
+
+    def time_out(self):
+        self.run.airflow.clock.shift(timedelta(hours=2))
+        self.run.airflow.advance(self.run.dag_id)
+        self.decisions.append(("Beta?", "Reject"))
+        self.lasting.append(("Beta?", "Reject"))
+
+    def answer_twice(self, task_id, subject):
+        self.answer(task_id, subject)
+        assert self.run.clear(task_id).is_success
+        if not HAS_ANSWER_HISTORY:
+            self.decisions[-1] = self.lasting[-1]
+        self.answer(task_id, subject)
+
+    def answer(self, task_id, subject):
+        run, option, user = (
+            self.run,
+            self.random.choice(("Approve", "Reject")),
+            self.random.choice(("ada", "bob")),
+        )
+        is_through_airflow = self.random.random() < 0.7
+        if is_through_airflow:
+            run.answer(task_id, option, user=user)
+        else:
+            path = f"/handoff/v1/dags/{run.dag_id}/runs/R/answer/{task_id}"
+            assert run.call(user, "POST", path, options=[option]).is_success
+        self.decisions.append((subject, option))
+        self.lasting.append(("" if is_through_airflow and task_id == "c" else subject, option))
+
+
+def list_cases():
+    """Return the seeds, with and without teams."""
+    needs_teams = pytest.mark.skipif(not conf.has_option("core", "multi_team"), reason="Airflow has no teams")
+    return [
+        pytest.param(seed, seed % 2 == 1, marks=[needs_teams] * (seed % 2) + [pytest.mark.full] * (seed > 1))
+        for seed in range(8)
+    ]
+
+
+@pytest.mark.compat
+@pytest.mark.parametrize(("seed", "has_teams"), list_cases())
+def test_generated_histories_agree(airflow, give_dags_to_team, seed, has_teams):
     random = Random(seed)
+    run = Payments(airflow, build_requests)
+    auditor, local, foreign = add_auditors(run, Payments(airflow, build_requests), seed)
+    add_user(airflow, approver := f"approver_{seed}", "Approver", dags=f"DAG:{run.dag_id}")
+    if has_teams:
+        give_dags_to_team(outside_sales=auditor)
 
-    def build():
-        ApprovalOperator(task_id="a", subject="Alpha?")
-        ApprovalOperator(task_id="b", subject="Beta?", defaults="Reject", response_timeout=timedelta(hours=1))
-        standard.ApprovalOperator(task_id="c", subject="Gamma?")
+    def check(living, deleted):
+        """With teams, only the admin may read the audit log of every team."""
+        assert compare_channels(run, "admin") == sorted(living + deleted)
+        assert compare_channels(run, auditor) == sorted(living + deleted * (not has_teams))
+        assert compare_channels(run, local) == list_history(run, approver) == sorted(living)
 
-    run = Payments(airflow, build)
-    expected = []
-    auditor, local, foreign = add_auditors(run, Payments(airflow, build), seed)
-
-    def answer(task_id, subject):
-        option = random.choice(("Approve", "Reject"))
-        run.answer(task_id, option, user=random.choice(("ada", "bob")))
-        expected.append((subject, option))
-
-    def time_out():
-        airflow.clock.shift(timedelta(hours=2))
-        airflow.advance(run.dag_id)
-        expected.append(("Beta?", "Reject"))
-
-    def answer_twice():
-        answer("a", "Alpha?")
-        assert run.clear("a").is_success
-        answer("a", "Alpha?")
-
-    for step in random.sample([answer_twice, time_out, lambda: answer("c", "Gamma?")], 3):
+    first = Story(run, random)
+    for step in first.list_steps():
         step()
-        for user in ("admin", auditor, local):
-            assert compare_channels(run, user) == sorted(expected)
-    assert {row["requester"] for row in download_csv(run, "admin")[0]} == {"rita"}
+        assert compare_channels(run, local) == sorted(first.decisions)
+    check(first.decisions, [])
+    assert {row["requester"] for row in download_csv(run, "admin")[0] if row["subject"]} == {"rita"}
     assert (
         ", all requested by <bdi>you"
         in airflow.call("rita", "GET", f"/handoff/history?dag={run.dag_id}").text
@@ -89,18 +162,51 @@ def test_generated_histories_agree(airflow, seed):
     own_rows, response = download_csv(run, "ada")
     assert {row["who"] for row in own_rows} <= {"ada"}
     assert "my-answers" in response.headers["content-disposition"]
-    logged = sorted(decision for decision in expected if decision[0] != "Gamma?")
-    for path in (run.path, f"/api/v2/dags/{run.dag_id}")[random.randrange(2) :]:
-        assert airflow.call("admin", "DELETE", path).is_success
-        for user in ("admin", auditor):
-            assert compare_channels(run, user) == logged
-    for user in ("ada", local, foreign):
-        assert compare_channels(run, user) == []
+    if random.randrange(2):
+        assert airflow.call("admin", "DELETE", run.path).is_success
+        check(first.lasting, [])
+    assert airflow.call("admin", "DELETE", f"/api/v2/dags/{run.dag_id}").is_success
+    check([], first.lasting)
     record = f"/handoff/record?dag_id={run.dag_id}&run_id=R&task_id=a"
     assert ["Alpha?" in airflow.call(user, "GET", record).text for user in ("admin", "ada")] == [True, False]
-    run.deploy(build)  # A new Dag with the same ID.
+
+    run.deploy(build_requests)  # A new Dag and a new run, with the same IDs.
+    assert run.call("rita", "POST", run.path.removesuffix("/R"), dag_run_id="R", logical_date=None).is_success
+    assert compare_channels(run, "ada") == []
+    second = Story(run, random)
+    second.answer("a", "Alpha?")
+    second.answer("c", "Gamma?")
+    check(second.decisions, first.lasting)
     assert compare_channels(run, foreign) == []
-    assert {row["who"] for row in download_csv(run, "ada")[0]} <= {"ada"}
+
+
+@pytest.fixture
+def give_dags_to_team(airflow, monkeypatch):
+    """Return a function that gives all Dags to finance. FAB has no teams, so it adds that check to it."""
+
+    def give(outside_sales):
+        manager = get_auth_manager()
+        has_role = manager.is_authorized_dag
+
+        def is_authorized(*, user, details=None, **arguments):
+            is_outsider = (user.get_name(), details and details.team_name) == (outside_sales, "sales")
+            return not is_outsider and has_role(user=user, details=details, **arguments)
+
+        monkeypatch.setenv("AIRFLOW__CORE__MULTI_TEAM", "True")
+        monkeypatch.setattr(manager, "is_authorized_dag", is_authorized)
+        # Only the teams decide, as before Airflow 3.4.
+        monkeypatch.setattr(apiserver, "HAS_AUDIT_LOGS_ALL", False)
+        with create_session() as session:
+            bundle = session.get(DagBundleModel, "dags-folder")
+            bundle.teams.append(Team(name="finance"))
+            session.add(Team(name="sales"))
+
+    yield give
+    with create_session() as session:
+        bundle = session.get(DagBundleModel, "dags-folder")
+        bundle.teams = []
+        session.flush()
+        session.execute(delete(Team))
 
 
 def delegate(run, user, receiver):

@@ -243,12 +243,12 @@ def read_entries(
     return read_matching_entries(*conditions, limit=limit, offset=offset)
 
 
-def match_task_events(events: Sequence[str]) -> ColumnElement[bool]:
+def match_task_events(events: Sequence[str], log_table: Any = Log) -> ColumnElement[bool]:
     """Match *events* in a query that also selects tasks.
 
     ``lower()`` keeps the database from reading the index on the event, which has the entries of all Dags.
     """
-    return func.lower(Log.event).in_(events)
+    return func.lower(log_table.event).in_(events)
 
 
 def match_digest_or_ticket(digest: str) -> ColumnElement[bool]:

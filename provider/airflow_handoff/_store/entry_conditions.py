@@ -46,11 +46,11 @@ def match_retry(log_table: Any, earlier_table: Any) -> ColumnElement[bool]:
     )
 
 
-def select_comparable_ids(log_table: Any) -> tuple[Any, Any]:
-    """Select the IDs of the current attempt and of an entry's attempt, in the same spelling."""
+def select_comparable_ids(log_table: Any, id_column: Any = TI.id) -> tuple[Any, Any]:
+    """Select the IDs of an attempt, by default the current one, and of an entry's, in the same spelling."""
     if get_dialect() == "postgresql":
-        return cast(TI.id, Text), select_attempt_id(log_table)
-    return func.replace(TI.id, "-", ""), func.replace(select_attempt_id(log_table), "-", "")
+        return cast(id_column, Text), select_attempt_id(log_table)
+    return func.replace(id_column, "-", ""), func.replace(select_attempt_id(log_table), "-", "")
 
 
 def match_current_attempt(log_table: Any) -> Any:

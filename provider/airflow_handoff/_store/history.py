@@ -1,8 +1,6 @@
 """Find closed requests.
 
-They come from two disjoint sources. ``hitl_detail`` has the answered requests of current attempts, including
-those of other providers. The audit log has all the others: unanswered requests, automatic approvals, cleared
-tasks and deleted runs. Each request is found by its latest attempt.
+They come from disjoint sources, which :class:`Source` lists. Each request is found by its latest attempt.
 """
 
 from __future__ import annotations
@@ -10,19 +8,21 @@ from __future__ import annotations
 import functools
 import heapq
 import json
+from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 from datetime import datetime
+from enum import StrEnum
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from airflow.models.dagrun import DagRun
 from airflow.models.log import Log
 from airflow.models.taskinstance import TaskInstance as TI
-from sqlalchemy import and_, false, func, or_, select, true, tuple_
+from sqlalchemy import Text, and_, cast, false, func, null, or_, select, tuple_
 from sqlalchemy.orm import aliased
 
 from airflow_handoff._schema.keys import Event
-from airflow_handoff._store import audit_log
+from airflow_handoff._store import airflow_answers, audit_log, tries
 from airflow_handoff._store.entry_conditions import (
     match_answered_row,
     match_attempt_of_row,
@@ -41,6 +41,7 @@ from airflow_handoff._store.inbox import (
     RequestFilters,
     list_spellings,
     match_word_in_detail,
+    match_word_in_origin,
     match_word_in_request,
     match_word_in_task,
     select_requests,
@@ -58,6 +59,7 @@ from airflow_handoff._store.sql import (
     select_text_after,
     sort_query,
 )
+from airflow_handoff._store.tries import DESCRIBING_EVENTS
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 if TYPE_CHECKING:
@@ -65,20 +67,31 @@ if TYPE_CHECKING:
 
     from airflow_handoff._store.sql import AnySelect
 
-#: The events whose entries describe the request.
-_DESCRIBING_EVENTS = (Event.REQUESTED, Event.ANSWER, Event.OUTCOME, Event.MARKED)
-EVENTS = (*_DESCRIBING_EVENTS, Event.WITHDRAWN, Event.REASSIGNED)
+EVENTS = (*DESCRIBING_EVENTS, Event.WITHDRAWN, Event.REASSIGNED)
 #: The text that precedes the subject in an entry.
 _SUBJECT_MARKER = '"question": {"subject": "'
+
+
+class Source(StrEnum):
+    """Where a closed request was found."""
+
+    #: The HITL row of a current attempt that is answered, also for other providers.
+    ANSWERED_ROW = "answered_row"
+    #: Handoff's entries, for unanswered requests, automatic approvals, cleared tasks and deleted runs.
+    ENTRIES = "entries"
+    #: The row of another provider's task that has failed without an answer, or of one of its earlier tries.
+    UNLOGGED_ROW = "unlogged_row"
+    #: Airflow's entry for an answer that no row confirms.
+    UNCONFIRMED = "unconfirmed"
 
 
 class ClosedRequestKey(NamedTuple):
     """A closed request.
 
+    :param ti_id: The ID of its attempt, or of the entry of an unconfirmed answer.
     :param last_activity_at: The time of its answer or its last audit log entry.
     :param subject: The start of the subject, for sorting.
     :param is_active: Whether its task is processing the answer or will retry, so the request may reopen.
-    :param has_row: Whether it was found in ``hitl_detail``.
     """
 
     ti_id: Any
@@ -88,9 +101,14 @@ class ClosedRequestKey(NamedTuple):
     last_activity_at: datetime
     subject: str
     is_active: bool
-    has_row: bool
     map_index: int | None
     try_number: int | None
+    source: Source
+
+    @property
+    def has_row(self) -> bool:
+        """Whether it was found by a HITL row."""
+        return self.source in (Source.ANSWERED_ROW, Source.UNLOGGED_ROW)
 
     @property
     def task(self) -> audit_log.TaskColumns:
@@ -108,50 +126,54 @@ def read_keys(filters: RequestFilters, order: Order, limit: int) -> list[ClosedR
             return key.subject, key.last_activity_at
         return "", key.last_activity_at
 
-    answered_keys = _fetch_sorted_keys(_select_answered(filters), order, limit)
+    answered_keys = _fetch_sorted_keys(_select_answered(filters), Source.ANSWERED_ROW, order, limit)
     if order == "newest" and len(answered_keys) == limit:
         filters = replace(
             filters, since=answered_keys[-1].last_activity_at
         )  # Older entries cannot be in the result.
     elif order == "oldest" and len(answered_keys) == limit:
         filters = replace(filters, until=answered_keys[-1].last_activity_at)
-    logged_keys = _fetch_sorted_keys(_select_logged(filters), order, limit)
-    return list(heapq.merge(answered_keys, logged_keys, key=get_sort_key, reverse=order == "newest"))[:limit]
+    other_keys = [
+        _fetch_sorted_keys(query, source, order, limit) for source, query in _list_other_queries(filters)
+    ]
+    return list(heapq.merge(answered_keys, *other_keys, key=get_sort_key, reverse=order == "newest"))[:limit]
+
+
+def _list_other_queries(filters: RequestFilters) -> list[tuple[Source, AnySelect]]:
+    current = tries.get_current_tries()
+    has_failed = current.detail.responded_at.is_(None) & (TI.state == "failed")
+    row_queries = [_select_unlogged(current, filters, TI.end_date).where(has_failed)]
+    for earlier in tries.list_earlier_tries():
+        row_queries += [
+            _select_unlogged(earlier, filters, earlier.detail.responded_at),
+            _select_unlogged(earlier, filters, earlier.task.end_date).where(earlier.match_overdue()),
+        ]
+    return [
+        (Source.ENTRIES, _select_logged(filters)),
+        *((Source.UNLOGGED_ROW, query) for query in row_queries),
+        (Source.UNCONFIRMED, _select_unconfirmed(filters)),
+    ]
 
 
 def read_dag_ids() -> set[str]:
     """Return the Dags that have any request."""
     rows = fetch_rows(select_requests(RequestFilters(), TI.dag_id).distinct())
-    return {dag_id for (dag_id,) in rows} | audit_log.read_audited_dags(EVENTS)
+    for earlier in tries.list_earlier_tries():
+        rows += fetch_rows(earlier.select(earlier.task.dag_id).distinct())
+    return {dag_id for (dag_id,) in rows} | audit_log.read_audited_dags((*EVENTS, Event.AIRFLOW_ANSWER))
 
 
-def count_unrecorded_answers(filters: RequestFilters) -> dict[tuple[str, str], int]:
-    """Count the calls of Airflow's answer endpoint that Handoff has not seen, by Dag and task.
-
-    Airflow logs a call before it checks it, so some of them may have failed.
-    """
-    other_log = aliased(Log)
-    # Handoff forwards answers to other providers' requests, and records them afterwards.
-    is_forwarded = select(other_log.id).where(
-        *match_same_task(other_log, Log),
-        other_log.event == Event.ANSWER,
-        other_log.owner == Log.owner,
-        other_log.id > Log.id,
-    )
-    # If Handoff serves the endpoint, it writes this entry itself, beginning with one of these fields.
-    is_served = Log.extra.startswith('{"version": ') | Log.extra.startswith('{"ti_id": ')
-    query = select(Log.dag_id, Log.task_id, func.count()).where(
-        Log.event == Event.AIRFLOW_ANSWER,
-        *filters.entry_conditions,
-        *filters.build_conditions(Log),
-        *match_time_range(Log.dttm, filters.since, filters.until),
-        ~is_served,
-        ~is_forwarded.exists(),
-    )
-    return {
-        (dag_id, task_id): count
-        for dag_id, task_id, count in fetch_rows(query.group_by(Log.dag_id, Log.task_id))
-    }
+def count_unlogged_timeouts(filters: RequestFilters) -> Counter[tuple[str, str]]:
+    """Count the timeouts that only a HITL row has, by Dag and task."""
+    counts = Counter[tuple[str, str]]()
+    for source in (tries.get_current_tries(), *tries.list_earlier_tries()):
+        has_no_user = func.coalesce(cast(source.detail.responded_by, Text), "null") == "null"
+        for query in (
+            _select_unlogged(source, filters, source.detail.responded_at).where(has_no_user),
+            _select_unlogged(source, filters, source.task.end_date).where(source.match_overdue()),
+        ):
+            counts.update((dag_id, task_id) for _, dag_id, _, task_id, *_ in fetch_rows(query))
+    return counts
 
 
 def has_entries_without_dag() -> bool:
@@ -201,7 +223,7 @@ def build_entry_conditions(filters: RequestFilters) -> list[Any]:
     other_log = aliased(Log)
     matching_entries = select(other_log.id).where(
         *_match_same_or_retry(other_log, Log),
-        other_log.event.in_(_DESCRIBING_EVENTS),
+        other_log.event.in_(DESCRIBING_EVENTS),
         *(_match_word(other_log, word) for word in filters.words),
     )
     matching_rows = select_requests(filters, TI.id).where(
@@ -209,15 +231,23 @@ def build_entry_conditions(filters: RequestFilters) -> list[Any]:
     )
     is_current_answer = match_tasks_with_answer(lambda answer: answer.id == Log.id)
     matching_rows = matching_rows.where(match_attempt_of_row(Log) | is_current_answer)
-    return [*filters.build_conditions(Log), matching_entries.exists() | matching_rows.correlate(Log).exists()]
+    matching_rows = matching_rows.correlate(Log)
+    is_matching_answer = airflow_answers.match_written_by_airflow() & (
+        airflow_answers.match_confirmed(lambda source: _match_words_in_try(source, filters))
+        | and_(*(match_word_in_origin(Log, word) for word in filters.words))
+    )
+    return [
+        *filters.build_conditions(Log),
+        matching_entries.exists() | matching_rows.exists() | is_matching_answer,
+    ]
 
 
-def _fetch_sorted_keys(query: AnySelect, order: Order, limit: int) -> list[ClosedRequestKey]:
+def _fetch_sorted_keys(query: AnySelect, source: Source, order: Order, limit: int) -> list[ClosedRequestKey]:
     ti_id, dag_id, _, _, last_activity_at, subject, *_ = query.selected_columns
     leading_columns = {"dag": [dag_id], "subject": [subject]}.get(order, [])
     time_order = last_activity_at.desc() if order == "newest" else last_activity_at
     query = sort_query(query, *leading_columns, time_order, ti_id).limit(limit)
-    return [ClosedRequestKey._make(row) for row in fetch_rows(query)]
+    return [ClosedRequestKey._make((*row, source)) for row in fetch_rows(query)]
 
 
 def _select_answered(filters: RequestFilters) -> AnySelect:
@@ -233,7 +263,6 @@ def _select_answered(filters: RequestFilters) -> AnySelect:
         replace(filters, text=""),
         *task_columns,
         *detail_columns,
-        true(),
         build_map_index_column(),
         TI.try_number,
     )
@@ -242,13 +271,52 @@ def _select_answered(filters: RequestFilters) -> AnySelect:
         *match_time_range(HITLDetail.responded_at, filters.since, filters.until),
     )
     if filters.approver:
-        name: Any = HITLDetail.responded_by_user_name
-        in_row = match_substring(name, filters.approver) | name.in_(filters.usernames)
+        in_row = _match_approver_in_row(HITLDetail, filters)
         query = query.where(in_row | match_tasks_with_answer(lambda answer: _match_approver(answer, filters)))
     if not filters.words:
         return query
     in_rows = (_match_word_in_answered(word, filters) for word in filters.words)
     return query.where(and_(*in_rows) | _match_words_in_outcome(filters) | _match_earlier_question(filters))
+
+
+def _match_approver_in_row(detail: Any, filters: RequestFilters) -> Any:
+    name = detail.responded_by_user_name
+    has_id = detail.responded_by_user_id.in_(filters.user_ids)
+    return match_substring(name, filters.approver) | name.in_(filters.usernames) | has_id
+
+
+def _select_unlogged(source: tries.Tries, filters: RequestFilters, closed_at: Any) -> AnySelect:
+    task = source.task
+    columns = (source.id, task.dag_id, task.run_id, task.task_id, closed_at)
+    subject = func.substr(source.detail.subject, 1, 100)
+    query = source.select(*columns, subject, false(), source.map_index, task.try_number).where(
+        closed_at.is_not(None),
+        *match_time_range(closed_at, filters.since, filters.until),
+        *filters.build_conditions(task),
+        *_match_words_in_try(source, filters),
+        source.match_unlogged(),
+    )
+    return query.where(_match_approver_in_row(source.detail, filters)) if filters.approver else query
+
+
+def _match_words_in_try(source: tries.Tries, filters: RequestFilters) -> list[Any]:
+    return [
+        match_word_in_detail(source.detail, word) | match_word_in_origin(source.task, word)
+        for word in filters.words
+    ]
+
+
+def _select_unconfirmed(filters: RequestFilters) -> AnySelect:
+    """Airflow's entry has no question, and its values are not shown, so only its origin is searched."""
+    columns = (Log.id, Log.dag_id, Log.run_id, Log.task_id, Log.dttm, Log.task_id.label("subject"))
+    query = select(*columns, false(), null().label("map_index"), null().label("try_number")).where(
+        *airflow_answers.list_unconfirmed_conditions(),
+        *filters.build_conditions(Log),
+        *filters.entry_conditions,
+        *match_time_range(Log.dttm, filters.since, filters.until),
+        *(match_word_in_origin(Log, word) for word in filters.words),
+    )
+    return tries.include_all(query.where(_match_approver(Log, filters)) if filters.approver else query)
 
 
 def _match_earlier_question(filters: RequestFilters, log_table: Any = None) -> ColumnElement[bool]:
@@ -263,7 +331,7 @@ def _match_earlier_question(filters: RequestFilters, log_table: Any = None) -> C
         *filters.build_conditions(asked),
         *match_time_range(asked.dttm, filters.since, filters.until),
         *(_match_word(asked, word) for word in filters.words),
-        later.event.in_(_DESCRIBING_EVENTS),
+        later.event.in_(DESCRIBING_EVENTS),
         *_match_same_or_retry(later, asked),
     )
     if log_table is None:
@@ -369,15 +437,14 @@ def _select_last_entries(_dialect: str) -> AnySelect:
     other_log = aliased(Log)
     later_entries = select(other_log.id).where(
         *_match_same_or_retry(other_log, Log),
-        other_log.event.in_(_DESCRIBING_EVENTS),
+        other_log.event.in_(DESCRIBING_EVENTS),
         # A withdrawal may have no question, so it is used only if an older version recorded nothing else.
         (other_log.id > Log.id) | (Log.event == Event.WITHDRAWN),
     )
     subject = select_text_after(Log.extra, _SUBJECT_MARKER, 100)
     task = (select_attempt_id(Log), Log.dag_id, Log.run_id, Log.task_id)
-    flags = (false(), false().label("has_row"))
-    return select(*task, Log.dttm, subject, *flags, Log.map_index, Log.try_number).where(
-        Log.event.in_((*_DESCRIBING_EVENTS, Event.WITHDRAWN)),
+    return select(*task, Log.dttm, subject, false(), Log.map_index, Log.try_number).where(
+        Log.event.in_((*DESCRIBING_EVENTS, Event.WITHDRAWN)),
         ~_match_hitl_row(),
         ~later_entries.exists(),
     )

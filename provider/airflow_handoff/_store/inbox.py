@@ -82,6 +82,7 @@ class RequestFilters:
         Dag ID or run ID.
     :param approver: For closed requests, part of the name of a user who answered, or of their delegator.
     :param usernames: The accounts that *approver* matches. Many entries have only a username.
+    :param user_ids: The IDs of those accounts. A HITL row has only the ID and a display name.
     :param awaited_names: For pending requests, the lowercase names of a user whose answer must be needed.
     :param is_pending: Whether to omit closed requests from a list that has both.
     :param started_by: The allowed names of the user who triggered the run.
@@ -102,6 +103,7 @@ class RequestFilters:
     after: tuple[datetime, str] | None = None
     approver: str = ""
     usernames: Sequence[str] = ()
+    user_ids: Sequence[str] = ()
     awaited_names: frozenset[str] = frozenset()
     is_pending: bool = False
     run_ids: Collection[str] | None = None
@@ -210,14 +212,19 @@ def match_word_in_detail(detail: Any, word: str) -> ColumnElement[bool]:
     )
 
 
+def match_word_in_origin(table: Any, word: str) -> ColumnElement[bool]:
+    """Match the rows of a model that have a search term in their Dag's ID or name, or in their run's ID."""
+    named_dags = select(DagModel.dag_id).where(match_substring(DagModel._dag_display_property_value, word))
+    return or_(
+        match_substring(table.dag_id, word), table.dag_id.in_(named_dags), match_substring(table.run_id, word)
+    )
+
+
 def match_word_in_task(word: str) -> ColumnElement[bool]:
     """Match the task instances that have a search term in their origin, the result under review or a vote."""
     spellings = list_spellings(word)
-    named_dags = select(DagModel.dag_id).where(match_substring(DagModel._dag_display_property_value, word))
     return or_(
-        match_substring(TI.dag_id, word),
-        TI.dag_id.in_(named_dags),
-        match_substring(TI.run_id, word),
+        match_word_in_origin(TI, word),
         match_substring(TI._rendered_map_index, word),
         *(match_json_substring(select_pending_result(), text) for text in spellings),
         *(match_substring(_select_state_field("result", "table", "sums"), text) for text in spellings[1:]),

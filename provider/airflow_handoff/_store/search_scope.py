@@ -15,9 +15,9 @@ from airflow.models.dag import DagModel
 from airflow.models.dagrun import DagRun
 from airflow.models.log import Log
 from airflow.models.taskinstance import TaskInstance as TI
-from sqlalchemy import Text, cast, func, or_, select
+from sqlalchemy import Text, cast, func, or_, select, true
 
-from airflow_handoff._store import history
+from airflow_handoff._store import airflow_answers, history, tries
 from airflow_handoff._store.inbox import (
     RequestFilters,
     list_spellings,
@@ -25,6 +25,7 @@ from airflow_handoff._store.inbox import (
     select_requests,
 )
 from airflow_handoff._store.sql import fetch_rows, get_dialect
+from airflow_handoff.compat.versions import HAS_REGIONS
 
 if TYPE_CHECKING:
     from airflow_handoff._store.sql import AnySelect
@@ -73,7 +74,7 @@ def _list_scans(filters: RequestFilters, fragment: str) -> list[AnySelect]:
     from airflow.models.hitl import HITLDetail
 
     in_entries = select(Log.dag_id, Log.run_id).where(
-        Log.event.in_(history.EVENTS),
+        Log.event.in_(history.EVENTS) | airflow_answers.match_written_by_airflow(),
         Log.dag_id.is_not(None),
         Log.run_id.is_not(None),
         *filters.build_conditions(Log),
@@ -85,10 +86,22 @@ def _list_scans(filters: RequestFilters, fragment: str) -> list[AnySelect]:
         _match_any(fragment, DagRun.dag_id, DagRun.run_id) | DagRun.dag_id.in_(named_dags),
     )
     answered = select_requests(filters, TI.dag_id, TI.run_id).where(HITLDetail.responded_at.is_not(None))
-    row_columns = (HITLDetail.subject, HITLDetail.body, HITLDetail.params, HITLDetail.params_input)
-    in_rows = answered.where(_match_any(fragment, *row_columns, TI._rendered_map_index))
     in_results = answered.where(TI.next_method.is_not(None), _match_any(fragment, select_pending_result()))
-    return [in_entries, in_ids, in_rows, in_results]
+    current = tries.get_current_tries()
+    # Airflow 3.4 has all tries in the same tables.
+    sources = [current._replace(condition=true())] if HAS_REGIONS else [current, *tries.list_earlier_tries()]
+    in_rows = [_scan_closed_rows(source, filters, fragment) for source in sources]
+    return [in_entries, in_ids, *in_rows, in_results]
+
+
+def _scan_closed_rows(source: tries.Tries, filters: RequestFilters, fragment: str) -> AnySelect:
+    task, detail = source.task, source.detail
+    columns = [detail.subject, detail.body, detail.params, detail.params_input]
+    return source.select(task.dag_id, task.run_id).where(
+        *filters.build_conditions(task),
+        detail.responded_at.is_not(None) | (task.state == "failed"),
+        _match_any(fragment, *columns, task.__table__.c.rendered_map_index),
+    )
 
 
 def _match_any(fragment: str, *columns: Any) -> Any:

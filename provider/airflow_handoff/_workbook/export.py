@@ -155,6 +155,9 @@ def _iter_gap_labels(entry: Mapping[str, Any]) -> Iterator[str]:
     if entry.get("decision") == "unreadable":
         yield "Unreadable entries"
         return
+    if entry.get("decision") == "unconfirmed":
+        yield "Answers sent, not confirmed"
+        return
     if entry.get("truncated"):
         yield "Truncated decisions"
     if entry.get("subject") is None:

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from types import SimpleNamespace
 from typing import Any, get_args
 
-from airflow_handoff._store import audit_log, history, inbox
+from airflow_handoff._store import airflow_answers, audit_log, history, inbox
 from airflow_handoff.compat import secrets
 from airflow_handoff.compat.versions import get_installed_versions
 from airflow_handoff.doctor import database
@@ -115,5 +115,7 @@ def _query_history() -> None:
 
 def _query_audit_log() -> None:
     filters = _build_filters()
-    history.count_unrecorded_answers(filters)
+    airflow_answers.count_answers(filters, only_bypassed=True)
+    airflow_answers.read_confirming_attempts([0])
+    history.count_unlogged_timeouts(filters)
     audit_log.read_matching_entries(*history.build_entry_conditions(filters))

@@ -15,7 +15,15 @@ from airflow_handoff._schema import entries
 from airflow_handoff.hitl.files import File
 
 DecisionKind = Literal[
-    "answer", "timeout", "rule", "withdrawal", "mark_success", "superseded", "refused", "unreadable"
+    "answer",
+    "timeout",
+    "rule",
+    "withdrawal",
+    "mark_success",
+    "superseded",
+    "refused",
+    "unconfirmed",
+    "unreadable",
 ]
 
 
@@ -84,13 +92,14 @@ COLUMNS = _index_by_name(
     Column("run_id", "Run", 24, "The run ID."),
     Column("task_id", "Task", 16, "The task ID."),
     Column("subject", "Subject", 36, "The subject as it was asked."),
-    Column("requester", "Requester", 16, "Who triggered the run."),
+    Column("requester", "Requester", 16, "Who triggered the run, by username if that is known."),
     Column(
         "decision",
         "Decision",
         13,
         "`answer` (also a vote or callback), `timeout`, `rule`, `withdrawal`, `mark_success`, `superseded`, "
-        "`refused` after too many invalid answers, or `unreadable` for an entry that cannot be read.",
+        "`refused` after too many invalid answers, `unconfirmed` for an answer that was sent to Airflow and "
+        "may have failed, or `unreadable` for an entry that cannot be read.",
         DecisionKind,
     ),
     Column("who", "Approver", 16, "The user who acted."),

@@ -48,6 +48,7 @@ _FIXED_TEXTS = {
     ),
     "task_removed": ("Removed", "This request is no longer open: its step was removed."),
     "unreadable": ("Closed, but its record cannot be read", "This request's record cannot be read."),
+    "unconfirmed": ("Sent, not confirmed", "An answer was sent, but nothing confirms that it was accepted."),
     "unrecorded": ("Closed without a recorded outcome", "This request has no recorded outcome."),
 }
 

@@ -57,10 +57,11 @@ def search_usernames(text: str) -> list[str]:
     ]
 
 
-def list_approver_names(text: str) -> list[str]:
-    """Return the usernames and email addresses of the users that an email address or a full name matches."""
+def identify_approvers(text: str) -> tuple[list[str], list[str]]:
+    """Return the usernames and email addresses of the users that a text matches, and their IDs."""
     matches = accounts.find_accounts([text, *search_usernames(text)]).values()
-    return sorted({name for account in matches for name in (account.username, account.email) if name})
+    names = {name for account in matches for name in (account.username, account.email) if name}
+    return sorted(names), sorted({account.id for account in matches})
 
 
 def list_lowercase_aliases(text: str) -> frozenset[str]:

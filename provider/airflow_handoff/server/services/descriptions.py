@@ -20,6 +20,7 @@ from airflow_handoff.hitl.question import APPROVE, REJECT, Question, Respondent,
 from airflow_handoff.hitl.seating import seat_votes
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.verdict import Approved, Counted, Rejected
+from airflow_handoff.server.services.audit.other_providers import has_timed_out
 from airflow_handoff.server.services.audit.requests import (
     RecordedRequest,
     TaskRequests,
@@ -240,4 +241,6 @@ def _read_unrecorded_ending(request: StoredRequest) -> Ending:
         reason = xcoms.read_task_xcoms([record], keys.XCom.NOT_OPENED).get(request.task_key)
         if isinstance(reason, str):
             return Ending("not_opened", note=reason)
+    if has_timed_out(record):
+        return Ending("timed_out", timedout=True)
     return Ending(f"task_{record.state}")

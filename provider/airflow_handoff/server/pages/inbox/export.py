@@ -17,18 +17,17 @@ from pydantic_core import to_jsonable_python
 from starlette.responses import StreamingResponse
 
 from airflow_handoff import _workbook
-from airflow_handoff._airflow import accounts, apiserver
-from airflow_handoff._store import requesters
+from airflow_handoff._airflow import apiserver
 from airflow_handoff._store.audit_log import AnyLogEntry, TaskColumns
-from airflow_handoff._store.history import read_oldest_entry_time
-from airflow_handoff._store.inbox import RequestFilters, load_records
+from airflow_handoff._store.history import ClosedRequestKey, Source, read_oldest_entry_time
+from airflow_handoff._store.inbox import RequestFilters
 from airflow_handoff.hitl.export import COLUMNS
 from airflow_handoff.server.caller import User
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages.inbox import lists
-from airflow_handoff.server.services.audit import decisions, effects, history, reading
+from airflow_handoff.server.services.audit import decisions, effects, gaps, history, other_providers, reading
 from airflow_handoff.server.services.audit.readers import Reader
-from airflow_handoff.server.services.users.display_names import DisplayNames
+from airflow_handoff.server.services.audit.requests import RecordedRequest
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
@@ -108,14 +107,21 @@ def _find_tasks_with_several_attempts(log_entries: Iterable[AnyLogEntry]) -> set
     return tasks
 
 
+def _has_later_answer_in_row(key: ClosedRequestKey, log_entries: Sequence[AnyLogEntry]) -> bool:
+    """Return whether another provider's retry was answered in Airflow, and an earlier try in Handoff."""
+    if not key.has_row or key.try_number == 1:
+        return False
+    answer = RecordedRequest(log_entries).final_answer
+    return answer is not None and answer.logged_at < key.last_activity_at - history.CLOCK_SLACK
+
+
 class _DecisionReader:
     """Yields each decision once, and counts what the About sheet reports."""
 
     def __init__(self, user: BaseUser, *, include_rows: bool) -> None:
         self._reader = Reader(user)
         self._include_rows = include_rows
-        self._names = DisplayNames()
-        self._unlogged_tasks = list[tuple[str, str]]()
+        self._names = decisions.UserNames()
         self._request_count = 0
         self._undecided_count = 0
         self._unreadable_entries = list[AnyLogEntry]()
@@ -133,7 +139,7 @@ class _DecisionReader:
             entry.id: entry
             for _, entries in batch.requests
             for entry in entries
-            if entry.event in effects.EVENTS
+            if entry.event in decisions.EVENTS
         }
         visible_entries = list(filter(self._reader.may_export, log_entries.values()))
         new_entries = [entry for entry in visible_entries if entry.id not in self._repeatable_entry_ids]
@@ -162,29 +168,21 @@ class _DecisionReader:
             key
             for key, request_entries in batch.requests
             if decision_ids.isdisjoint(entry.id for entry in request_entries)
+            or _has_later_answer_in_row(key, request_entries)
         ]
-        self._undecided_count += sum(not key.has_row for key in unlogged_keys)
+        self._undecided_count += sum(key.source is Source.ENTRIES for key in unlogged_keys)
         yield from self._iter_unlogged_rows([str(key.ti_id) for key in unlogged_keys if key.has_row])
 
     def _iter_unlogged_rows(self, ti_ids: Sequence[str]) -> Iterator[Mapping[str, Any]]:
-        """Yield the answers that only Airflow has stored, such as those to standard operators."""
-        responses = [
-            (record, record.row.responded_by or {}) for record in load_records(ti_ids).values() if record.row
-        ]
-        # The row can have a display name.
-        accounts_by_id = accounts.find_accounts({str(user["id"]) for _, user in responses if user})
-        started_by = requesters.read_requesters([record for record, _ in responses]) if responses else {}
-        for record, user in responses:
-            is_own = bool(user) and str(user["id"]) == self._reader.user_id
-            if record.dag_id in self._reader.audited_dags or (
-                is_own and record.dag_id in self._reader.restricted_dags
-            ):
-                account = accounts_by_id.get(str(user.get("id")))
-                if user:
-                    self._unlogged_tasks.append((record.dag_id, record.task_id))
-                username = account.username if account else user.get("name")
-                requester = started_by.get(record.ti_id, {}).get("username", record.started_by)
-                yield decisions.build_row_from_record(record, username, requester, self._names)
+        """Yield the decisions that only Airflow has stored, such as those of standard operators."""
+        task_records = other_providers.load_any_tries(ti_ids)
+        rows = decisions.build_rows_from_records(task_records.values(), self._names)
+        self._undecided_count += len(task_records) - len(rows)
+        return (
+            rows[ti_id]
+            for ti_id in ti_ids
+            if ti_id in rows and self._reader.may_export_row(task_records[ti_id])
+        )
 
     def add_about_sheet(self, book: _workbook.AuditWorkbook, filters: RequestFilters) -> None:
         about = {
@@ -199,6 +197,6 @@ class _DecisionReader:
         warnings = [
             reading.describe_restricted_dags(self._reader.restricted_dags),
             *reading.describe_unreadable_entries(self._unreadable_entries),
-            *decisions.find_export_gaps(self._reader, filters, self._unlogged_tasks),
+            *gaps.describe_bypassed_answers(self._reader, filters),
         ]
         book.add_about_sheet(about, [text for text in warnings if text])

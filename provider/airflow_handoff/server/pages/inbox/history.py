@@ -16,6 +16,7 @@ from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.hitl.delivery.links import build_request_query
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.files import File
+from airflow_handoff.hitl.presentation.checklist import capitalize_you
 from airflow_handoff.hitl.presentation.status import CountedAnswer, Ending, Status, describe_ending
 from airflow_handoff.hitl.presentation.text import describe_run_trigger, humanize_id, reveal_invisible
 from airflow_handoff.server.errors import ApiError
@@ -196,6 +197,12 @@ def _find_ending(recorded: RecordedRequest, stored: StoredRequest | None) -> End
             )
             return Ending("answered", replies, row.chosen_options, timedout=not replies)
         return ending or Ending("unrecorded")
+    if answer := recorded.final_answer:
+        return Ending(
+            "answered", (CountedAnswer(answer.owner or "", tuple(answer.details.chosen_options or ())),)
+        )
+    if recorded.filter_entries(entries.AirflowAnswer):
+        return Ending("unconfirmed")
     return Ending("unreadable" if recorded.filter_entries(entries.Unreadable) else "unrecorded")
 
 
@@ -215,6 +222,8 @@ def _iter_notes(recorded: RecordedRequest, status: Status, names: DisplayNames) 
             for entry in answers
         )
         yield "Answers: " + ", ".join(actions)
+    for sent in recorded.filter_entries(entries.AirflowAnswer):
+        yield capitalize_you(f"{names[sent.owner or '']} {describe_logged_action(sent)}")
     for log_entry in recorded.filter_entries(entries.Reassigned):
         yield f"Reassigned to {names[str(log_entry.details.receiver)]} by {names[log_entry.owner or '']}"
     yield from map(reading.describe_unreadable_entry, recorded.filter_entries(entries.Unreadable))

@@ -66,11 +66,12 @@ class ListQuery:
         """The filters for the database query. May block on the database."""
         since, until = parse_date_range(self.since or "", self.until, self.zone)
         terms: Any = {name: getattr(self, name) for name in _SEARCH_FIELDS}
-        usernames = users.list_approver_names(self.approver) if self.approver else ()
+        usernames, user_ids = users.identify_approvers(self.approver) if self.approver else ([], [])
         awaited_names = users.list_lowercase_aliases(self.assignee) if self.assignee else frozenset()
         return RequestFilters(
             **terms,
             usernames=usernames,
+            user_ids=user_ids,
             awaited_names=awaited_names,
             is_pending=bool(self.pending),
             since=since,

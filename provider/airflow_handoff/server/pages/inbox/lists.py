@@ -38,7 +38,7 @@ from airflow_handoff.server.pages.notices import Notice, Retry
 from airflow_handoff.server.pages.task_facts import describe_task_result, read_requester_names
 from airflow_handoff.server.pages.unsent.unsent_input import read_unsent_input
 from airflow_handoff.server.services.answers.validation import find_restriction
-from airflow_handoff.server.services.audit import history
+from airflow_handoff.server.services.audit import gaps, history
 from airflow_handoff.server.services.audit.readers import Reader
 from airflow_handoff.server.services.descriptions import read_descriptions
 from airflow_handoff.server.services.lists import inbox
@@ -150,11 +150,13 @@ def _build_history_content(request: Request, user: BaseUser, query: ListQuery) -
         filters = query.filters
     except ApiError as error:
         return {"rows": [], "total": 0, "invalid": True, "notice": Notice("bad", error.detail)}
-    page = history.list_closed_requests(Reader(user), filters, query.order, query.per_page, query.offset)
+    reader = Reader(user)
+    page = history.list_closed_requests(reader, filters, query.order, query.per_page, query.offset)
     return {
         "rows": list(history_rows(request, page.requests, DisplayNames(user), query)),
         "total": page.total,
         "capped": page.is_capped,
+        "gaps": gaps.describe_history_gaps(reader, filters),
         "is_auditor": apiserver.may_access(user, "GET", "AUDIT_LOG", None),
     }
 

@@ -33,7 +33,14 @@ from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.server.models import TimelineEvent
 from airflow_handoff.server.pages.table.index import load_table
 from airflow_handoff.server.pages.task_facts import read_requester_name
-from airflow_handoff.server.services.audit import corrected_cells, effects, questions, reading, snapshots
+from airflow_handoff.server.services.audit import (
+    corrected_cells,
+    effects,
+    other_providers,
+    questions,
+    reading,
+    snapshots,
+)
 from airflow_handoff.server.services.audit.round_entries import find_revised_rejections
 from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
@@ -213,6 +220,9 @@ def build_answer_timeline(
         limit=5_000,
     )
     log_entries = [log_entry for log_entry in all_entries if log_entry.event != Event.TICKET]
+    if record.is_restarted and request.state is None:
+        log_entries += other_providers.read_earlier_tries(request.task_key)
+        log_entries.sort(key=lambda log_entry: log_entry.logged_at)
     outcome: Outcome = {}
     if request.status is not RequestStatus.OPEN:
         outcome = read_outcomes([request]).get(record.ti_id, {})
@@ -454,6 +464,8 @@ def describe_logged_action(log_entry: AnyLogEntry) -> str:
             return REQUESTED_CHANGES
         case kinds.Answer(chosen_options=options):
             return describe_choice(options or ())
+        case kinds.AirflowAnswer(chosen_options=options):
+            return f"sent the answer {', '.join(options)}" if options else "sent an answer"
         case kinds.Withdrawn():
             return "withdrew the request"
         case kinds.Marked():

@@ -5,15 +5,13 @@ from __future__ import annotations
 import copy
 import functools
 import logging
-from collections import Counter
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, cast
 
 from airflow_handoff._schema import entries
 from airflow_handoff._schema.keys import Event
-from airflow_handoff._store import history
+from airflow_handoff._store import airflow_answers, history
 from airflow_handoff._store.audit_log import AnyLogEntry
-from airflow_handoff._store.inbox import RequestFilters
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.compat import secrets
 from airflow_handoff.hitl.export import RECORDED_COLUMNS, AuditSum, DecisionKind
@@ -26,11 +24,19 @@ from airflow_handoff.hitl.tables.review import TableReview
 from airflow_handoff.hitl.tables.sums import describe_skipped, sum_column
 from airflow_handoff.server.models import Audit, AuditDecision
 from airflow_handoff.server.services import request_files
-from airflow_handoff.server.services.audit import corrected_cells, effects, reading, snapshots
+from airflow_handoff.server.services.audit import (
+    corrected_cells,
+    effects,
+    gaps,
+    other_providers,
+    reading,
+    snapshots,
+)
 from airflow_handoff.server.services.audit.effects import Effect
 from airflow_handoff.server.services.audit.readers import Reader
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users.display_names import DisplayNames
+from airflow_handoff.server.services.users.usernames import RequesterUsernames
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
@@ -40,6 +46,16 @@ log = logging.getLogger(__name__)
 _CONTENT_ERRORS = (ValueError, TypeError, LookupError, AttributeError, ArithmeticError, RecursionError)
 #: A page with released rows ends once it has this many.
 _MAX_PAGE_ROWS = 5_000
+#: The events that an export reads.
+EVENTS = (*effects.EVENTS, Event.AIRFLOW_ANSWER)
+
+
+class UserNames:
+    """The names that one export has looked up."""
+
+    def __init__(self) -> None:
+        self.display = DisplayNames()
+        self.requesters = RequesterUsernames()
 
 
 class DecisionRow(reading.AuditFields, total=False):
@@ -64,18 +80,12 @@ class DecisionRow(reading.AuditFields, total=False):
 def read_decisions(user: BaseUser, query: reading.AuditQuery) -> Audit:
     """List one page of decisions."""
     reader = Reader(user)
-    log_entries, page = reading.read_visible_page(reader, query, effects.EVENTS)
+    log_entries, page = reading.read_visible_page(reader, query, EVENTS)
     page.user = reader.username
     page.oldest = history.read_oldest_entry_time()
     row_count = 0
     page_entries = []
-    decisions = iter_decision_rows(
-        log_entries,
-        effects.read_effects(log_entries),
-        reader.restricted_dags,
-        DisplayNames(),
-        include_rows=query.rows,
-    )
+    decisions = _iter_page_rows(reader, log_entries, include_rows=query.rows)
     for number, (entry, row) in enumerate(decisions, 1):
         page_entries.append(entry)
         if row is not None:
@@ -86,42 +96,42 @@ def read_decisions(user: BaseUser, query: reading.AuditQuery) -> Audit:
             page.next_offset = None if query.cursor else query.offset + number
             break
     page.incomplete = reading.describe_unreadable_entries(page_entries)
-    if query.cursor is None and not query.offset:
-        page.incomplete += find_export_gaps(reader, query.filters)
+    if query.is_first_page:
+        page.incomplete += gaps.describe_bypassed_answers(reader, query.filters)
+        page.incomplete += gaps.describe_unlogged_timeouts(reader, query.filters)
     return page
 
 
-def find_export_gaps(
-    reader: Reader, filters: RequestFilters, listed: Iterable[tuple[str, str]] = ()
-) -> list[str]:
-    """Describe the decisions that the export cannot list. Filters by text and approver do not apply.
-
-    :param listed: The Dag and the task of each answer that it has taken from a HITL row.
-    """
-    messages = []
-    unrecorded_counts = Counter(history.count_unrecorded_answers(reader.restrict_filters(filters))) - Counter(
-        listed
-    )
-    reader.authorize_dags({dag_id for dag_id, _ in unrecorded_counts})
-    tasks = [
-        f"{dag_id}/{task_id} ({count:,})"
-        for (dag_id, task_id), count in unrecorded_counts.items()
-        if dag_id in reader.audited_dags
+def _iter_page_rows(
+    reader: Reader, log_entries: Sequence[AnyLogEntry], *, include_rows: bool
+) -> Iterator[tuple[AnyLogEntry, Mapping[str, Any] | None]]:
+    """Like :func:`iter_decision_rows`. For an entry of Airflow's, yield the row that confirms it, if any."""
+    names = UserNames()
+    airflow_ids = {entry.id for entry in log_entries if entry.event == Event.AIRFLOW_ANSWER}
+    attempt_ids = airflow_answers.read_confirming_attempts(airflow_ids) if airflow_ids else {}
+    confirming_records = other_providers.load_any_tries(list(filter(None, attempt_ids.values())))
+    rows_by_attempt = build_rows_from_records(confirming_records.values(), names)
+    effects_by_id = effects.read_effects([entry for entry in log_entries if entry.id not in airflow_ids])
+    converted_entries = [
+        other_providers.convert_unconfirmed(entry) if entry.id in airflow_ids else entry
+        for entry in log_entries
     ]
-    if tasks:
-        task_names = reading.summarize_names(tasks, "tasks")
-        messages.append(
-            f"Answers to {task_names} went to Airflow's own endpoint without passing through "
-            f"Handoff, and may be missing. Airflow's audit log has them as {Event.AIRFLOW_ANSWER}."
-        )
-    return messages
+    for entry, row in iter_decision_rows(
+        converted_entries, effects_by_id, reader.restricted_dags, names, include_rows=include_rows
+    ):
+        if entry.id in airflow_ids and entry.id not in attempt_ids:
+            yield entry, None
+        elif row and (confirmed_row := rows_by_attempt.get(attempt_ids.get(entry.id) or "")):
+            yield entry, {**row, **confirmed_row}
+        else:
+            yield entry, row
 
 
 def iter_decision_rows(
     log_entries: Sequence[AnyLogEntry],
     effects_by_id: Mapping[int, Effect],
     restricted_dags: Container[str],
-    names: DisplayNames,
+    names: UserNames,
     *,
     include_rows: bool,
 ) -> Iterator[tuple[AnyLogEntry, DecisionRow | None]]:
@@ -132,7 +142,7 @@ def iter_decision_rows(
     :param include_rows: Whether to add the released rows, once per request.
     """
     to_plain_text = functools.cache(render_text)
-    names.load_names({entry.owner for entry in log_entries if entry.owner})
+    names.display.load_names({entry.owner for entry in log_entries if entry.owner})
     for entry in log_entries:
         effect = effects_by_id.get(entry.id, Effect())
         kind = "answer" if effect.voter else effects.classify_decision(entry.details)
@@ -149,23 +159,39 @@ def iter_decision_rows(
             row = _build_row(entry, Effect(effect.counted, effect.outcome), to_plain_text, has_rows=False)
             kind = "unreadable"
         row["decision"] = kind
-        _add_names_and_summary(row, entry, names)
+        _add_requester(row, entry, names.requesters)
+        _add_names_and_summary(row, entry, names.display)
         yield entry, row
 
 
-def build_row_from_record(
+def build_rows_from_records(
+    task_records: Collection[RequestRecord], names: UserNames
+) -> dict[str, dict[str, Any]]:
+    """Return the decisions that only HITL rows have, by attempt."""
+    decided = [
+        record
+        for record in task_records
+        if (record.row and record.row.responded_at) or other_providers.has_timed_out(record)
+    ]
+    usernames = other_providers.read_respondent_names(decided)
+    requesters = other_providers.read_requester_usernames(decided, names.requesters)
+    return {
+        record.ti_id: _build_row_from_record(
+            record, usernames.get(record.ti_id), requesters[record.ti_id], names.display
+        )
+        for record in decided
+    }
+
+
+def _build_row_from_record(
     record: RequestRecord, username: str | None, requester: str | None, names: DisplayNames
 ) -> dict[str, Any]:
-    """Return the decision of a request that has no entry, as far as its HITL row has it.
-
-    :param username: The login of the user who answered, or ``None`` if the defaults did.
-    """
     request = StoredRequest.from_record_ignoring_errors(record)
     row = record.row
-    assert row is not None  # noqa: S101 - the history has found it by its row
+    assert row is not None  # noqa: S101 - it was found by its row
     options = list(row.chosen_options)
     return {
-        "when": row.responded_at,
+        "when": row.responded_at or record.updated_at,
         **record.task_key._asdict(),
         "try_number": record.try_number,
         "subject": row.subject,
@@ -177,12 +203,18 @@ def build_row_from_record(
         "who_name": username and names[username],
         "channel": "airflow" if username else None,
         "chosen_options": options,
-        "summary": describe_choice(options),
+        "summary": describe_choice(options) if options else "",
         "counted": True,
-        "outcome": classify_answer(options),
+        "outcome": classify_answer(options) if row.responded_at else "timed_out",
         "values": dict(request.build_masker()(row.params_input)),
         "truncated": False,
     }
+
+
+def _add_requester(row: DecisionRow, entry: AnyLogEntry, usernames: RequesterUsernames) -> None:
+    """Airflow may record a display name, which could not be compared with the approver's username."""
+    if isinstance(entry.details, entries.Decision) and (requester := entry.details.requester):
+        row["requester"] = requester.username or (requester.name and usernames[requester.name])
 
 
 def _add_names_and_summary(row: DecisionRow, entry: AnyLogEntry, names: DisplayNames) -> None:
@@ -191,6 +223,9 @@ def _add_names_and_summary(row: DecisionRow, entry: AnyLogEntry, names: DisplayN
     row["requester_name"] = row["requester"] and names[row["requester"]]
     if isinstance(entry.details, entries.Answer) and entry.details.requests_changes:
         row["summary"] = REQUESTED_CHANGES
+    elif row["decision"] == "unconfirmed":
+        row["summary"] = "sent, not confirmed"
+        row["channel"] = "airflow"
     else:
         row["summary"] = describe_choice(row["chosen_options"]) if row["chosen_options"] else ""
 
@@ -242,9 +277,6 @@ def _build_row(
 def _add_users_and_comment(row: DecisionRow, entry: AnyLogEntry, effect: Effect) -> None:
     """Set the fields in which a decision differs from the plain entry."""
     details = entry.details
-    # Airflow may record a display name, which could not be compared with the approver's username.
-    if isinstance(details, entries.Decision) and details.requester and details.requester.username:
-        row["requester"] = details.requester.username
     if effect.voter:
         row["who"] = effect.voter.name
         row["chosen_options"] = effect.voter.options

@@ -15,8 +15,10 @@ from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import attempts, audit_log, inbox, records
 from airflow_handoff._store.audit_log import AnyLogEntry, LogEntry
 from airflow_handoff.hitl.export import DecisionKind
+from airflow_handoff.hitl.presentation.status import classify_answer
 from airflow_handoff.hitl.question import APPROVE, APPROVED_OUTCOMES
 from airflow_handoff.server.services.audit import reading
+from airflow_handoff.server.services.audit.requests import is_final_answer
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 
 _CLOSING_EVENTS = (Event.OUTCOME, Event.WITHDRAWN, Event.MARKED)
@@ -65,6 +67,8 @@ def classify_decision(details: entries.Details) -> DecisionKind | None:
             return "withdrawal"
         case entries.Marked():
             return "mark_success"
+        case entries.AirflowAnswer():
+            return "unconfirmed"
         case entries.Unreadable():
             return "unreadable"
     return None
@@ -351,7 +355,7 @@ def _infer_effect_without_outcome(
 ) -> Effect:
     """Return the effect of an answer to a request that is pending, or was cleared, failed or deleted.
 
-    Other providers, programs and early releases record no outcome, so its absence means nothing for them.
+    Programs and early releases record no outcome, so its absence means nothing for them.
     """
     awaits_outcome = entry.details.awaits_outcome
     if record is None and awaits_outcome:
@@ -362,6 +366,8 @@ def _infer_effect_without_outcome(
             return Effect(_is_vote_counted(entry, request), "pending")
     if awaits_outcome and is_watched:
         return _CANCELLED
+    if not is_watched and is_final_answer(entry.details):
+        return Effect(counted=True, outcome=classify_answer(entry.details.chosen_options or ()))
     return Effect()
 
 

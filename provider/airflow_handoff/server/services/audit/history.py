@@ -10,11 +10,12 @@ from typing import NamedTuple
 
 from airflow_handoff._schema.entries import AboutRequest, Unreadable
 from airflow_handoff._schema.keys import Event
-from airflow_handoff._store import attempts, audit_log, history, inbox, records
+from airflow_handoff._store import attempts, audit_log, history, inbox, records, tries
 from airflow_handoff._store.audit_log import AnyLogEntry
+from airflow_handoff._store.history import Source
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff._store.search_scope import narrow_search
-from airflow_handoff.server.services.audit import reading
+from airflow_handoff.server.services.audit import other_providers, reading
 from airflow_handoff.server.services.audit.readers import Reader
 from airflow_handoff.server.services.audit.requests import (
     RecordedRequest,
@@ -30,7 +31,7 @@ MAX_COUNT = 200
 _KEYS_PER_QUERY = 10_000
 #: The number of those whose entries it holds in memory. More would cause full garbage collections.
 _REQUESTS_PER_BATCH = 50
-_CLOCK_SLACK = timedelta(seconds=1)
+CLOCK_SLACK = timedelta(seconds=1)
 
 
 class ClosedRequest(NamedTuple):
@@ -69,17 +70,43 @@ def list_closed_requests(
         # Listing all Dags with requests is expensive, so it is done only for users with restricted access.
         readable_filters = replace(filters, dag_ids=reader.filter_listed_dags(history.read_dag_ids()))
         keys = _read_closed_keys(readable_filters, order, count_limit + 1)
-    page = keys[offset : offset + limit]
-    by_attempt = _read_requests_by_attempt(page, _read_known_retries(page))
-    current_records = inbox.load_records([str(key.ti_id) for key in page if key.ti_id])
+    requests = _load_requests(keys[offset : offset + limit])
+    return HistoryPage(requests, min(len(keys), count_limit), len(keys) > count_limit)
+
+
+def _load_requests(keys: Sequence[history.ClosedRequestKey]) -> list[ClosedRequest]:
+    """Read the requests, omitting any that have been deleted since."""
+    logged_keys = _filter_logged_keys(keys)
+    by_id = _read_requests_by_attempt(logged_keys, _read_known_retries(logged_keys))
+    current_records = inbox.load_records(
+        [str(key.ti_id) for key in keys if key.ti_id and key.source is not Source.UNCONFIRMED]
+    )
+    earlier_tries = tries.load_earlier_tries(
+        [str(key.ti_id) for key in keys if key.source is Source.UNLOGGED_ROW]
+    )
+    for entry in other_providers.convert_tries(earlier_tries.values()):
+        by_id[get_attempt_id(entry)] = RecordedRequest([entry])
+    for entry in _read_unconfirmed_answers(keys).values():
+        by_id[str(entry.id)] = RecordedRequest([entry])
     requests = []
-    for key in page:
+    for key in keys:
         record = current_records.get(str(key.ti_id))
         stored = StoredRequest.from_record_ignoring_errors(record) if record else None
-        recorded = by_attempt.get(str(key.ti_id), RecordedRequest())
+        recorded = by_id.get(str(key.ti_id), RecordedRequest())
         if stored or recorded.entries:
             requests.append(ClosedRequest(recorded, key.last_activity_at, stored))
-    return HistoryPage(requests, min(len(keys), count_limit), len(keys) > count_limit)
+    return requests
+
+
+def _filter_logged_keys(keys: Sequence[history.ClosedRequestKey]) -> list[history.ClosedRequestKey]:
+    """Return the requests that may have entries of Handoff's."""
+    return [key for key in keys if key.source in (Source.ANSWERED_ROW, Source.ENTRIES)]
+
+
+def _read_unconfirmed_answers(keys: Sequence[history.ClosedRequestKey]) -> dict[int, AnyLogEntry]:
+    return other_providers.read_unconfirmed_by_id(
+        [key.ti_id for key in keys if key.source is Source.UNCONFIRMED]
+    )
 
 
 def _read_known_retries(keys: Sequence[history.ClosedRequestKey]) -> list[list[str]]:
@@ -134,16 +161,18 @@ def iter_export_batches(reader: Reader, filters: inbox.RequestFilters) -> Iterat
 
 
 def _read_batch(reader: Reader, keys: Sequence[history.ClosedRequestKey]) -> ExportBatch:
-    tasks = (key.task for key in keys)
+    logged_keys = _filter_logged_keys(keys)
+    tasks = (key.task for key in logged_keys)
     task_entries = audit_log.read_task_entries(tasks, history.EVENTS, reader.entry_conditions)
     by_task = defaultdict(list)
     for entry in task_entries:
         by_task[entry.task].append(entry)
-    known_requests = _read_known_retries(keys)
-    return ExportBatch(
-        [(key, _filter_request_entries(key, by_task[key.task], known_requests)) for key in keys],
-        task_entries,
-    )
+    known_requests = _read_known_retries(logged_keys)
+    requests = [(key, _filter_request_entries(key, by_task[key.task], known_requests)) for key in logged_keys]
+    requests += [(key, []) for key in keys if key.source is Source.UNLOGGED_ROW]
+    unconfirmed = _read_unconfirmed_answers(keys)
+    requests += [(key, [unconfirmed[key.ti_id]]) for key in keys if key.ti_id in unconfirmed]
+    return ExportBatch(sorted(requests, key=lambda request: request[0].last_activity_at), task_entries)
 
 
 def _filter_request_entries(
@@ -158,7 +187,7 @@ def _filter_request_entries(
     if key.has_row and not is_in_loop and not any(entry.event == Event.ANSWER for entry in request.entries):
         # Before Airflow 3.4, a cleared task keeps its row under a new ID. Entries of version 1 have no ID.
         later_entries = [
-            entry for entry in task_entries if entry.logged_at >= key.last_activity_at - _CLOCK_SLACK
+            entry for entry in task_entries if entry.logged_at >= key.last_activity_at - CLOCK_SLACK
         ]
         ids.update(map_attempts_to_requests(later_entries, ()))
     # An unreadable entry may have lost its ID.
@@ -184,7 +213,11 @@ def read_recorded_requests(reader: Reader, task_key: TaskKey) -> list[RecordedRe
     )
     by_attempt = map_attempts_to_requests(log_entries, read_known_requests({task_key[:4]}))
     latest_ids = dict.fromkeys(by_attempt[get_attempt_id(entry)].ti_id for entry in log_entries)
-    requests = [by_attempt[ti_id] for ti_id in reversed(latest_ids)]
+    requests = [by_attempt[ti_id] for ti_id in latest_ids]
+    other_entries = other_providers.read_earlier_tries(task_key)
+    other_entries += other_providers.read_unconfirmed_answers(reader, task_key)
+    requests += [RecordedRequest([entry]) for entry in other_entries]
+    requests = sorted(requests, key=lambda request: request.entries[0].logged_at)[::-1]
     if not isinstance(task_key.iteration, int):
         return requests
     return [request for request in requests if request.task_key.iteration in (None, task_key.iteration)]
@@ -203,7 +236,9 @@ def _read_closed_keys(
             for ti_id, record in active_records.items()
             if StoredRequest.from_record_ignoring_errors(record).is_pending
         }
-        continued_ids |= _find_retried_attempts([key for key in keys if key.is_active or not key.has_row])
+        continued_ids |= _find_retried_attempts(
+            [key for key in keys if key.is_active or key.source is Source.ENTRIES]
+        )
         closed_keys = [key for key in keys if str(key.ti_id) not in continued_ids]
         if len(closed_keys) >= limit or len(keys) < fetch_limit:
             return closed_keys[:limit]

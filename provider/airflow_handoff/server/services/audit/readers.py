@@ -12,6 +12,7 @@ from airflow_handoff._schema import entries
 from airflow_handoff._store import deleted_dags
 from airflow_handoff._store.audit_log import AnyLogEntry
 from airflow_handoff._store.inbox import RequestFilters
+from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.server.services.users.identity import require_session
 
 if TYPE_CHECKING:
@@ -78,6 +79,12 @@ class Reader:
         return entry.dag_id in self.audited_dags or (
             entry.dag_id in self.restricted_dags and self.is_author(entry)
         )
+
+    def may_export_row(self, record: RequestRecord) -> bool:
+        """Like :meth:`may_export`, for the answer in a HITL row."""
+        user = record.row.responded_by if record.row else None
+        is_own = user is not None and str(user.get("id")) == self.user_id
+        return record.dag_id in self.audited_dags or (is_own and record.dag_id in self.restricted_dags)
 
     def is_author(self, entry: AnyLogEntry) -> bool:
         """Return whether an entry records what the user did. An answer also has their account ID."""

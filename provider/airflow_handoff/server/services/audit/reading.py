@@ -12,16 +12,16 @@ from pydantic import BaseModel, Field, field_validator
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries, keys
-from airflow_handoff._store import audit_log, dags, history
+from airflow_handoff._store import airflow_answers, audit_log, dags, history
 from airflow_handoff._store.audit_log import AnyLogEntry, D, LogEntry
 from airflow_handoff._store.inbox import RequestFilters
 from airflow_handoff._store.records import TaskKey
-from airflow_handoff._utils.text import abbreviate_names
 from airflow_handoff._utils.timestamps import assume_utc
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Audit, AuditEntry, StoredEntries, StoredEntry
-from airflow_handoff.server.services.audit import snapshots
+from airflow_handoff.server.services.audit import gaps, snapshots
+from airflow_handoff.server.services.audit.gaps import summarize_names
 from airflow_handoff.server.services.audit.readers import Reader
 
 if TYPE_CHECKING:
@@ -92,6 +92,11 @@ class AuditQuery(BaseModel):
         return value
 
     @property
+    def is_first_page(self) -> bool:
+        """Whether it starts at the oldest entry."""
+        return self.cursor is None and not self.offset
+
+    @property
     def filters(self) -> RequestFilters:
         """The conditions that the history also has."""
         return RequestFilters(
@@ -132,9 +137,12 @@ def describe_unreadable_entry(entry: LogEntry[entries.Unreadable]) -> str:
 
 def read_answers(user: BaseUser, query: AuditQuery) -> Audit:
     """List answers."""
-    log_entries, page = read_visible_page(Reader(user), query, (ANSWER,))
+    reader = Reader(user)
+    log_entries, page = read_visible_page(reader, query, (ANSWER,))
     page.entries = [AuditEntry(**extract_audit_fields(entry)) for entry in log_entries]
     page.incomplete = describe_unreadable_entries(log_entries)
+    if query.is_first_page:
+        page.incomplete += gaps.describe_unlisted_answers(reader, query.filters)
     return page
 
 
@@ -185,7 +193,11 @@ def read_visible_page(
     read_page = functools.partial(
         audit_log.read_entries,
         events,
-        where=[*history.build_entry_conditions(search_filters), *reader.entry_conditions],
+        where=[
+            airflow_answers.match_unserved(),
+            *history.build_entry_conditions(search_filters),
+            *reader.entry_conditions,
+        ],
         run_id=query.run_id,
         task_id=query.task_id,
         iteration=query.iteration,
@@ -255,15 +267,6 @@ def describe_unreadable_entries(log_entries: Iterable[AnyLogEntry]) -> list[str]
     return [f"The audit log entries {entry_ids} cannot be read."]
 
 
-def summarize_names(names: Iterable[str], noun: str) -> str:
-    """List the first five names, and count the others."""
-    sorted_names = sorted(names)
-    text = abbreviate_names(sorted_names, limit=5)
-    if len(sorted_names) > 5:
-        text += f" {noun}"
-    return text
-
-
 def _convert_to_utc(timestamp: datetime | None, name: str) -> datetime | None:
     if timestamp is None:
         return None
@@ -279,6 +282,11 @@ def extract_audit_fields(entry: AnyLogEntry) -> AuditFields:
     details = entry.details if isinstance(entry.details, entries.Decision) else _NO_ANSWER
     answer = details if isinstance(details, entries.Answer) else _NO_ANSWER
     snapshot = snapshots.get_entry_snapshot(details)
+    options = (
+        entry.details.chosen_options
+        if isinstance(entry.details, entries.AirflowAnswer)
+        else details.chosen_options
+    )
     return {
         "id": entry.id,
         "when": entry.logged_at,
@@ -290,7 +298,7 @@ def extract_audit_fields(entry: AnyLogEntry) -> AuditFields:
         "iteration": entry.iteration or details.iteration,
         "try_number": entry.try_number,
         "approval_key": details.approval_key,
-        "chosen_options": details.chosen_options or [],
+        "chosen_options": options or [],
         "params_input": answer.params_input or {},
         "comment": answer.comment,
         "channel": details.channel,

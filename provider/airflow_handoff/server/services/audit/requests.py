@@ -74,6 +74,15 @@ class RecordedRequest:
         return None
 
     @property
+    def final_answer(self) -> LogEntry[Answer] | None:
+        """The answer that has ended another provider's request. Its task records no outcome."""
+        if self.filter_entries(Requested):
+            return None
+        return next(
+            (entry for entry in self.filter_entries(Answer)[-1:] if is_final_answer(entry.details)), None
+        )
+
+    @property
     def is_released(self) -> bool:
         """Whether its result was approved."""
         return self.outcome is not None and self.outcome.outcome in APPROVED_OUTCOMES
@@ -125,6 +134,11 @@ class TaskRequests(NamedTuple):
 
     current: RecordedRequest
     cleared: Sequence[RecordedRequest] = ()
+
+
+def is_final_answer(answer: Answer) -> bool:
+    """Return whether an answer is known to have no outcome of its own. Early releases do not say."""
+    return "expects_outcome" in answer.model_fields_set and not answer.awaits_outcome
 
 
 def build_recorded_ending(
