@@ -104,15 +104,28 @@ def test_a_delegation_that_has_not_begun_is_replaced_whole(airflow):
     submit(airflow, to="dan", first=day(4), last=day(12))
     location = submit(airflow, to="dan", first=day(7), last=day(8)).headers["location"]
     page = airflow.call("ada", "GET", location).text
-    assert ("It replaces the whole one from" in page, "Once it begins" in page) == (True, False)
+    assert "It replaces the longer one from" in page
 
 
-def test_a_running_delegation_lasts_until_its_extension_begins(airflow):
+def test_revoking_one_of_two_periods_names_it(airflow):
+    for first, last in ((4, 9), (9, 13), (20, 21)):
+        submit(airflow, to="dan", first=day(first), last=day(last))
+    grants = airflow.call("ada", "GET", "/handoff/v1/delegations").json()["delegations"]
+    assert [(one["start"][:10], one["until"][:10]) for one in grants] == [
+        (day(4), day(13)),
+        (day(20), day(21)),
+    ]
+    location = submit(airflow, revoke=f"{day(21)}T23:59:59.999999+00:00 dan").headers["location"]
+    page = airflow.call("ada", "GET", location).text
+    assert ("Delegation to Dan Example from" in page, "The other dates still apply." in page) == (True, True)
+
+
+def test_a_running_delegation_can_be_extended_and_shortened(airflow):
     run = Run(airflow, APPROVAL, response_timeout=None)
     run.advance()
     submit(airflow, to="dan", first=day(0), last=day(4))
-    location = submit(airflow, to="dan", first=day(4), last=day(12)).headers["location"]
-    assert "it replaces the one until" in airflow.call("ada", "GET", location).text
+    submit(airflow, to="dan", first=day(4), last=day(12))
+    assert [one["until"][:10] for one in delegations(run)] == [day(12)]
     for days in (0, 3, 2, 6):
         airflow.clock.shift(timedelta(days=days))
         assert "Pay?" in airflow.call("dan", "GET", f"/handoff/inbox?dag={run.dag_id}").text, days

@@ -101,12 +101,7 @@ def delegate(
             summary = f"{receiver} can answer for {delegation.get('from')} {_format_period(delegation)}"
             _warn_if_unverified(result, receiver, f"run `handoff delegate --to {receiver} --revoke`")
     summary = f"{summary}. Pending requests affected: {result.get('open_requests')}."
-    replaced = [
-        f"It replaces the whole one {_format_period(old)}."
-        if old.get("start")
-        else f"Once it begins, it replaces the one {_format_period(old)}."
-        for old in result.get("replaced", ())
-    ]
+    replaced = [f"It replaces the longer one {_format_period(old)}." for old in result.get("replaced", ())]
     print_result(result, as_json, " ".join([summary, *replaced, *result.get("limits", ())]))
 
 

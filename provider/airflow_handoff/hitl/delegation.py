@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 import logging
 from collections.abc import Iterable, Sequence
-from datetime import UTC, datetime
-from typing import Any
+from datetime import UTC, datetime, timedelta
+from typing import Any, NamedTuple
 
 from pydantic import AwareDatetime, BaseModel, ConfigDict, Field, ValidationError
 
@@ -24,6 +24,8 @@ NO_EXPIRY = datetime(9999, 1, 1, tzinfo=UTC)
 MAX_DELEGATIONS = 1_000
 #: Maximum per delegator, so that one user cannot use up the overall limit.
 MAX_PER_USER = 20
+#: A day ends just before the next one begins.
+_MAX_GAP = timedelta(seconds=1)
 
 
 class DelegationGrant(BaseModel):
@@ -89,6 +91,41 @@ class DelegationGrant(BaseModel):
                 assigned_names.append(name)
                 unmatched = [user for user in unmatched if not delegator.is_one_of([user])]
         return assigned_names
+
+
+class JoinedPeriod(NamedTuple):
+    """A new delegation, joined with the earlier ones that it touches.
+
+    :param parts: Those delegations.
+    :param shortened: Those of them that have lost days. A running one has no start.
+    """
+
+    grant: DelegationGrant
+    parts: tuple[DelegationGrant, ...] = ()
+    shortened: tuple[DelegationGrant, ...] = ()
+
+
+def join_periods(new: DelegationGrant, grants: Iterable[DelegationGrant], now: datetime) -> JoinedPeriod:
+    """Extend a delegation by those between the same users that it touches, unless they contain it."""
+    new_start = start = new.start or now
+    until = new.until
+    parts = []
+    shortened = []
+    for old in grants:
+        old_start = max(old.start or now, now)
+        is_touching = old_start <= new.until + _MAX_GAP and new_start <= old.until + _MAX_GAP
+        if (old.delegator, old.receiver) != (new.delegator, new.receiver) or not is_touching:
+            continue
+        parts.append(old)
+        is_containing = old_start <= new_start and new.until <= old.until
+        if not is_containing:
+            start, until = min(start, old_start), max(until, old.until)
+        elif old.is_active(now):
+            start = now
+        if is_containing and (old_start < start or new.until < old.until):
+            shortened.append(old.model_copy(update={"start": None}) if old.is_active(now) else old)
+    grant = new.model_copy(update={"start": start if start > now else None, "until": until})
+    return JoinedPeriod(grant, tuple(parts), tuple(shortened))
 
 
 def parse_delegations(variable_value: Any) -> tuple[DelegationGrant, ...]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
+from datetime import UTC, datetime, tzinfo
 from typing import TYPE_CHECKING, Any
 
 from fastapi import Request, Response
@@ -11,6 +11,7 @@ from starlette.concurrency import run_in_threadpool
 from starlette.responses import RedirectResponse
 
 from airflow_handoff._utils.text import format_count_with_noun
+from airflow_handoff.hitl.delegation import DelegationGrant
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.temporal import format_day
 from airflow_handoff.server.caller import User
@@ -78,15 +79,7 @@ def _create_delegation(user: BaseUser, form_data: forms.FormData) -> str:
         user, delegator=None, receiver=users.resolve_username(receiver), until=until, start=start
     )
 
-    def name_day(time: datetime) -> str:
-        return format_day(time.astimezone(zone).date(), Formats("en"))
-
-    sentences = [
-        f"It replaces the whole one from {name_day(old.start)} until {name_day(old.until)}."
-        if old.start
-        else f"Once it begins, it replaces the one until {name_day(old.until)}."
-        for old in reach.replaced
-    ]
+    sentences = [f"It replaces the longer one {_describe_period(old, zone)}." for old in reach.replaced]
     if reach.answerable:
         sentences.append(f"It applies to {format_count_with_noun(len(reach.answerable), 'pending request')}.")
     sentences += reach.limits
@@ -101,10 +94,22 @@ def _revoke_delegation(user: BaseUser, form_data: forms.FormData) -> str:
     for delegation in outgoing:
         if f"{delegation.until.isoformat()} {delegation.receiver}" == form_data["revoke"]:
             delegations.end_delegation(user, delegation.delegator, delegation.receiver, delegation.until)
+            name = DisplayNames()[delegation.receiver]
+            if sum(other.receiver == delegation.receiver for other in outgoing) == 1:
+                return forms.build_notice_query(user, f"Delegation to {name} revoked.")
+            period = _describe_period(delegation, read_submitted_formats(form_data).zone)
             return forms.build_notice_query(
-                user, f"Delegation to {DisplayNames()[delegation.receiver]} revoked."
+                user, f"Delegation to {name} {period} revoked.", "The other dates still apply."
             )
     raise ApiError(404, "This delegation has already ended.")
+
+
+def _describe_period(delegation: DelegationGrant, zone: tzinfo) -> str:
+    def name_day(time: datetime) -> str:
+        return format_day(time.astimezone(zone).date(), Formats("en"))
+
+    until = f"until {name_day(delegation.until)}"
+    return f"from {name_day(delegation.start)} {until}" if delegation.start else until
 
 
 def _render_delegations(request: Request, user: BaseUser, status: int = 200, **content: Any) -> Response:

@@ -69,7 +69,8 @@ def create_delegation(
 ) -> tuple[DelegationGrant, Reach]:
     """Let *receiver* answer on behalf of *delegator*, which defaults to the caller.
 
-    It replaces the delegations between these users that overlap it. A running one lasts until it begins.
+    It joins the periods between these users that it overlaps or adjoins. One that contains it is shortened
+    instead, because the user can mean nothing else.
 
     :param start: Defaults to now.
     :returns: The delegation, and its effect on the pending requests.
@@ -103,24 +104,21 @@ def create_delegation(
     )
     omitted_fields = None if new_delegation.start else {"start"}
     fields = new_delegation.model_dump(mode="json", by_alias=True, exclude=omitted_fields)
-    replaced: list[DelegationGrant] = []
+    joined = delegation.JoinedPeriod(new_delegation)
 
     def add_delegation(grants: list[DelegationGrant]) -> list[DelegationGrant]:
-        replaced[:] = [
-            grant.model_copy(update={"start": None}) if grant.is_active(now) else grant
-            for grant in grants
-            if _replaces_grant(new_delegation, grant, now)
-        ]
-        return _add_grant(grants, new_delegation, now)
+        nonlocal joined
+        joined = delegation.join_periods(new_delegation, grants, now)
+        return _add_grant([grant for grant in grants if grant not in joined.parts], joined.grant)
 
     updated_records = _update_delegations(approver, add_delegation, entries.Delegation.model_validate(fields))
-    if new_delegation.start is not None:
-        return new_delegation, Reach(replaced=tuple(replaced))
-    reach = assess_reach(new_delegation)._replace(replaced=tuple(replaced))
-    _notify_delegate(
-        new_delegation, [record for record in updated_records if record.ti_id in reach.answerable]
-    )
-    return new_delegation, reach
+    if joined.grant.start is not None:
+        return joined.grant, Reach(replaced=joined.shortened)
+    reach = assess_reach(joined.grant)._replace(replaced=joined.shortened)
+    if not any(part.is_active(now) for part in joined.parts):
+        answerable_records = [record for record in updated_records if record.ti_id in reach.answerable]
+        _notify_delegate(joined.grant, answerable_records)
+    return joined.grant, reach
 
 
 def _resolve_period(start: datetime | None, until: datetime, now: datetime) -> tuple[datetime, datetime]:
@@ -133,12 +131,8 @@ def _resolve_period(start: datetime | None, until: datetime, now: datetime) -> t
     return start, until
 
 
-def _add_grant(grants: list[DelegationGrant], new: DelegationGrant, now: datetime) -> list[DelegationGrant]:
-    """Return *grants* with *new* instead of those that it replaces, unless that exceeds a limit."""
-    retained = [grant for grant in grants if not _replaces_grant(new, grant, now)]
-    if new.start is not None:
-        running = [grant for grant in grants if grant not in retained and grant.is_active(now)]
-        retained += [grant.model_copy(update={"until": new.start}) for grant in running]
+def _add_grant(retained: list[DelegationGrant], new: DelegationGrant) -> list[DelegationGrant]:
+    """Return the delegations with *new*, unless that exceeds a limit."""
     if len(retained) >= delegation.MAX_DELEGATIONS:
         raise ApiError(409, f"The limit of {len(retained)} delegations is reached. End one first.")
     if sum(grant.delegator == new.delegator for grant in retained) >= delegation.MAX_PER_USER:
@@ -146,12 +140,6 @@ def _add_grant(grants: list[DelegationGrant], new: DelegationGrant, now: datetim
             409, f"{new.delegator} already has {delegation.MAX_PER_USER} delegates. End a delegation first."
         )
     return [*retained, new]
-
-
-def _replaces_grant(new: DelegationGrant, old: DelegationGrant, now: datetime) -> bool:
-    """Return whether two delegations are between the same users and overlap."""
-    has_same_users = (old.delegator, old.receiver) == (new.delegator, new.receiver)
-    return has_same_users and old.until > (new.start or now) and (old.start or now) < new.until
 
 
 def _notify_delegate(new_delegation: DelegationGrant, updated_records: Sequence[RequestRecord]) -> None:
@@ -328,7 +316,7 @@ class Reach(NamedTuple):
 
     :param answerable: The attempt IDs of those that the delegate can answer.
     :param limits: One sentence for each reason why the delegate cannot answer others.
-    :param replaced: The delegations that it has replaced, as they were. A running one has no start.
+    :param replaced: The delegations that it has shortened, as they were. A running one has no start.
     """
 
     answerable: frozenset[str] = frozenset()
