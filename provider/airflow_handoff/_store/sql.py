@@ -28,6 +28,8 @@ MYSQL_MAX_BYTES = 65_535
 _BORROWED_SESSION: ContextVar[Any] = ContextVar("airflow_handoff_session", default=None)
 _JSON_KEYS = (
     "body",
+    "body_file",
+    "dag_name",
     "values",
     "types",
     "body_is_result",

@@ -12,6 +12,7 @@ from typing import Any
 
 from airflow_handoff import _workbook
 from airflow_handoff._schema import entries
+from airflow_handoff._schema.snapshot_extras import read_extras
 from airflow_handoff.client import calls
 from airflow_handoff.client.client import HandoffClient
 from airflow_handoff.client.errors import RequestNotFound, ServerUnreachable
@@ -135,7 +136,7 @@ def _list_files(details: entries.AboutRequest) -> list[entries.StoredFile | Uplo
     if isinstance(details, entries.Answer):
         files += [details.changes_file, *find_uploads(details.params_input)]
     if snapshot := details.question:
-        files += [*snapshot.attachments, snapshot.file]
+        files += [*snapshot.attachments, snapshot.file, read_extras(snapshot).body_file]
         if table := snapshot.table:
             files += [table.proposed, table.before]
             if table.patch or isinstance(details, entries.Closing):

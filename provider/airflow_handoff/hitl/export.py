@@ -141,7 +141,7 @@ COLUMNS = _index_by_name(
         "has its status and the SHA-256 of its body, never the payload. Text if it is truncated.",
         dict[str, Any] | str | None,
     ),
-    Column("body", "Body", 40, "The body as it was asked, in plain text."),
+    Column("body", "Body", 40, "The body as it was asked, in plain text, up to 4,000 characters."),
     Column(
         "truncated",
         "Truncated",

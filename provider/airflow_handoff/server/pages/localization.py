@@ -103,13 +103,16 @@ def format_deadline(timestamp: datetime, formats: Formats, now: datetime | None 
     return f"{format_day(day, Formats(locale))}, {time_of_day}"
 
 
-def format_origin(source: RequestRecord | TaskKey, formats: Formats, *, names_item: bool = True) -> str:
+def format_origin(
+    source: RequestRecord | TaskKey, formats: Formats, *, names_item: bool = True, dag_name: str | None = None
+) -> str:
     """State where a request comes from. Of a deleted one, only the key is known.
 
     :param names_item: Whether the reader may see the rendered map index, which can be data.
+    :param dag_name: The recorded display name of a deleted request's Dag.
     """
     iteration = source.iteration if isinstance(source.iteration, int) else None
-    origin = Origin(source.dag_id, source.run_id, source.map_index, iteration)
+    origin = Origin(source.dag_id, source.run_id, source.map_index, iteration, dag_name)
     if isinstance(source, RequestRecord):
         origin = origin._replace(
             dag_name=source.dag_display_name,

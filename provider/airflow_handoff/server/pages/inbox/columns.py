@@ -34,7 +34,9 @@ def choose_columns(rows: Sequence[Mapping[str, Any]], view: str) -> Columns:
 
 def describe_origins(rows: Sequence[Mapping[str, Any]], formats: Formats) -> list[str]:
     """Return the origin of each row. Rows that look alike also get what differs between them."""
-    origins = [format_origin(row["record"] or row["task_key"], formats) for row in rows]
+    origins = [
+        format_origin(row["record"] or row["task_key"], formats, dag_name=row.get("dag_name")) for row in rows
+    ]
     lookalikes = defaultdict[tuple[str, str], list[int]](list)
     for index, row in enumerate(rows):
         lookalikes[row["subject"], origins[index]].append(index)

@@ -11,6 +11,7 @@ from fastapi import Request, Response
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries
+from airflow_handoff._schema.snapshot_extras import read_extras
 from airflow_handoff._store import attempts, records
 from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.hitl.delivery.links import build_request_query
@@ -175,6 +176,7 @@ def _summarize_request(closed: ClosedRequest, names: DisplayNames) -> dict[str, 
         "ending": ending,
         "subject": (recorded.question and recorded.question.subject) or humanize_id(closed.task_key.task_id),
         "task_key": closed.task_key,
+        "dag_name": read_extras(recorded.question).dag_name,
         "requester": requester_name,
         "status": _describe_status(ending, names),
         "answered_at": closed.last_activity_at,
@@ -255,7 +257,7 @@ def _build_record_details(
         "body": render_markdown(snapshots.get_description(question)),
         "form": render_markdown(snapshots.render_values_as_markdown(question, formats), limit=None),
         "has_lone_text": snapshots.get_lone_text(question) is not None,
-        "truncated": question.truncated or snapshots.is_truncated(question),
+        "truncated": question.truncated,
         "timeline": sort_by_time(timeline),
         "files": list(_iter_file_links(recorded, question, record or recorded.task_key, reader)),
     }

@@ -87,7 +87,12 @@ def describe_question(
     if snapshot is None:
         return None
     values = snapshots.render_values_as_markdown(snapshot, formats) if shows_input else ""
-    return EarlierQuestion(snapshot.subject, snapshots.get_description(snapshot), values, snapshot.truncated)
+    return EarlierQuestion(
+        snapshot.subject,
+        snapshots.get_description(snapshot),
+        values,
+        snapshot.truncated or snapshots.is_truncated(snapshot),
+    )
 
 
 @dataclass(frozen=True)

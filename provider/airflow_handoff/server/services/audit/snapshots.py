@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from airflow_handoff._schema.entries import AboutRequest, Answer, Snapshot, StoredFile, StoredTable, load_json
+from airflow_handoff._schema.snapshot_extras import SnapshotExtras, read_extras
 from airflow_handoff._store import dags
 from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff._utils.text import shorten_text
@@ -42,7 +43,7 @@ def build_snapshot(
     result: ShownResult | None,
     attachments: Sequence[File] = (),
 ) -> Snapshot:
-    """Return a snapshot with secrets masked. Values that are too large for it are kept as a file.
+    """Return a snapshot with secrets masked. Values or a body that are too large are kept as files.
 
     :param values: The submitted form values.
     """
@@ -61,11 +62,19 @@ def build_snapshot(
     snapshot.values = _truncate_values(masked_fields["values"])
     if result is not None and result.attached:
         snapshot.attached_values = to_stored_file(result.attached.file)
-    if result is not None and result.value is None:
+    is_too_large = result is not None and result.value is None
+    if result is not None and not is_too_large:
+        snapshot.body_is_result = not result.is_private
+    body_file = None
+    # Without its state, a request for a result has only the body of its row, which repeats that result.
+    repeats_result = result is None and record.operator == "@task.approval"
+    if _has_shortened_body(snapshot) and not repeats_result:
+        content = masked_fields["body"].encode(errors="replace")
+        body_file = to_stored_file(request_files.archive_file(record, "body.md", content))
+    SnapshotExtras(body_file=body_file, dag_name=record.dag_display_name).add_to(snapshot)
+    if is_too_large:
         snapshot.truncated = True
         return snapshot
-    if result is not None:
-        snapshot.body_is_result = not result.is_private
     if isinstance(snapshot.values, str):
         content = json.dumps({"values": masked_fields["values"], "types": types}).encode()
         snapshot.file = to_stored_file(request_files.archive_file(record, "values.json", content))
@@ -73,7 +82,7 @@ def build_snapshot(
         snapshot.truncated = True
     elif result is not None:
         snapshot.types = types
-    if _has_shortened_text(snapshot):
+    if _has_shortened_subject(snapshot) or (_has_shortened_body(snapshot) and not body_file):
         snapshot.truncated = True
     return snapshot
 
@@ -89,7 +98,7 @@ def rebuild_with_result(request: StoredRequest, snapshot: Snapshot, result: Show
         for name, value in values.items()
         if name not in result_values
     }
-    question = Question(subject=snapshot.subject, body=snapshot.body, options=(), form=form)
+    question = Question(subject=snapshot.subject, body=full_snapshot.body, options=(), form=form)
     attachments = [from_stored_file(file) for file in snapshot.attachments if not file.uploaded_to]
     return build_snapshot(request, question, {}, result, attachments)
 
@@ -171,7 +180,15 @@ def _is_row_list(value: Any) -> bool:
 
 def _has_shortened_text(snapshot: Snapshot) -> bool:
     """Return whether the subject or the body was shortened, which makes it longer than its limit."""
-    return len(snapshot.subject) > MAX_SUBJECT_CHARS or len(get_description(snapshot)) > MAX_BODY_CHARS
+    return _has_shortened_subject(snapshot) or _has_shortened_body(snapshot)
+
+
+def _has_shortened_subject(snapshot: Snapshot) -> bool:
+    return len(snapshot.subject) > MAX_SUBJECT_CHARS
+
+
+def _has_shortened_body(snapshot: Snapshot) -> bool:
+    return len(get_description(snapshot)) > MAX_BODY_CHARS
 
 
 def add_search_cells(record: RequestRecord, snapshot: Snapshot) -> Snapshot:
@@ -212,18 +229,25 @@ def get_entry_snapshot(details: AboutRequest) -> Snapshot | None:
 
 
 def is_truncated(snapshot: Snapshot) -> bool:
-    """Return whether part of a request is in neither its snapshot nor a file."""
+    """Return whether a stored snapshot has a shortened text, or lacks values that no file has."""
     return _has_shortened_text(snapshot) or (snapshot.truncated and snapshot.file is None)
 
 
 def load_full_snapshot(source: RequestRecord | TaskKey, snapshot: Snapshot) -> Snapshot:
-    """Return a snapshot with the values that it keeps in a file, if that is still stored."""
-    if snapshot.file is None:
-        return snapshot
-    content = request_files.read_file(source, from_stored_file(snapshot.file))
-    if content is None:
-        return snapshot
-    return _replace_values(snapshot, content)
+    """Return a snapshot with the content of its files. It is ``truncated`` if anything is still missing."""
+
+    def read_file(file: StoredFile | None) -> bytes | None:
+        return request_files.read_file(source, from_stored_file(file)) if file else None
+
+    values = read_file(snapshot.file)
+    body = read_file(read_extras(snapshot).body_file)
+    full_snapshot = _replace_values(snapshot, values) if values else snapshot.model_copy()
+    if body:
+        full_snapshot.body = body.decode()
+    lacks_body = _has_shortened_body(snapshot) and not body
+    lacks_values = snapshot.truncated and not values
+    full_snapshot.truncated = _has_shortened_subject(snapshot) or lacks_body or lacks_values
+    return full_snapshot
 
 
 def _replace_values(snapshot: Snapshot, content: bytes) -> Snapshot:
@@ -231,7 +255,6 @@ def _replace_values(snapshot: Snapshot, content: bytes) -> Snapshot:
     full_snapshot = snapshot.model_copy()
     full_snapshot.values = file_fields["values"]
     full_snapshot.types = file_fields["types"]
-    full_snapshot.truncated = is_truncated(snapshot)
     return full_snapshot
 
 
@@ -247,7 +270,8 @@ def list_files(snapshot: Snapshot | None, *, is_released: bool = True) -> list[F
         files += [table.proposed, table.before]
         if is_released:
             files += [table.released, table.patch]
-    return [from_stored_file(file) for file in (*files, snapshot.file) if file]
+    files += [snapshot.file, read_extras(snapshot).body_file]
+    return [from_stored_file(file) for file in files if file]
 
 
 def read_released_tables(source: RequestRecord | TaskKey, snapshot: Snapshot) -> list[AuditTable] | None:
