@@ -112,7 +112,7 @@ def _has_later_answer_in_row(key: ClosedRequestKey, log_entries: Sequence[AnyLog
     if not key.has_row or key.try_number == 1:
         return False
     answer = RecordedRequest(log_entries).final_answer
-    return answer is not None and answer.logged_at < key.last_activity_at - history.CLOCK_SLACK
+    return answer is not None and answer.entry.logged_at < key.last_activity_at - history.CLOCK_SLACK
 
 
 class _DecisionReader:

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from dataclasses import replace
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qsl, quote, urlencode
 
@@ -18,7 +17,7 @@ from airflow_handoff.hitl.delivery.links import build_request_query
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.presentation.checklist import capitalize_you
-from airflow_handoff.hitl.presentation.status import CountedAnswer, Ending, Status, describe_ending
+from airflow_handoff.hitl.presentation.status import Ending, Status, describe_ending
 from airflow_handoff.hitl.presentation.text import describe_run_trigger, humanize_id, reveal_invisible
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import users
@@ -33,31 +32,23 @@ from airflow_handoff.server.pages.inbox.list_query import ListQuery
 from airflow_handoff.server.pages.inbox.previews import describe_table
 from airflow_handoff.server.pages.localization import read_browser_formats
 from airflow_handoff.server.pages.request.timeline import (
-    ASKED_AGAIN,
-    NOT_COUNTED,
-    TimelineEntry,
+    build_record_timeline,
     convert_log_entry,
     describe_logged_action,
-    describe_question,
-    list_earlier_timeouts,
-    sort_by_time,
 )
 from airflow_handoff.server.pages.task_facts import describe_task_result, read_requester_names
 from airflow_handoff.server.services.audit import (
-    corrected_cells,
-    effects,
     history,
-    questions,
     reading,
     snapshots,
 )
+from airflow_handoff.server.services.audit.endings import read_closed_ending
 from airflow_handoff.server.services.audit.history import ClosedRequest
 from airflow_handoff.server.services.audit.readers import Reader
 from airflow_handoff.server.services.audit.requests import RecordedRequest
-from airflow_handoff.server.services.audit.round_entries import find_revised_rejections
 from airflow_handoff.server.services.audit.snapshots import from_stored_file
-from airflow_handoff.server.services.descriptions import read_description, read_final_table
-from airflow_handoff.server.services.lists.runs import read_outcomes
+from airflow_handoff.server.services.descriptions import read_final_table
+from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
 from airflow_handoff.server.services.object_reads import StoreOutage
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.request_files import FileReader
@@ -85,7 +76,7 @@ def iter_history_rows(
     origin = urlencode({"history": list_query.encode()})
     outcomes = read_outcomes([closed.stored for closed in closed_requests if closed.stored])
     formats = read_browser_formats(request)
-    rows = [(closed, _summarize_request(closed, names)) for closed in closed_requests]
+    rows = [(closed, _summarize_request(closed, outcomes, names)) for closed in closed_requests]
     unnamed = [closed.stored for closed, row in rows if closed.stored and not row["requester"]]
     requester_by_id = {
         one.record.ti_id: name for one, name in zip(unnamed, read_requester_names(unnamed), strict=True)
@@ -132,9 +123,7 @@ def render_record_page(request: Request, task_key: TaskKey, user: BaseUser) -> R
     if current_record and _will_continue(current_record):
         pending_ids = attempts.read_attempt_ids_by_request([current_record])[current_record.ti_id][-1]
         recorded_requests = [recorded for recorded in recorded_requests if recorded.ti_id not in pending_ids]
-    restricted_user = None
-    if not apiserver.may_access(user, "GET", "AUDIT_LOG", task_key.dag_id):
-        restricted_user = str(user.get_name())
+    is_auditor = apiserver.may_access(user, "GET", "AUDIT_LOG", task_key.dag_id)
     current_url = None
     if current_record and current_record.row:
         current_url = build_page_url(request, current_record)
@@ -149,14 +138,15 @@ def render_record_page(request: Request, task_key: TaskKey, user: BaseUser) -> R
         source=current_record or task_key,
         names=names,
         sections=[
-            _summarize_request(ClosedRequest(recorded, recorded.entries[-1].logged_at), names)
-            | _build_record_details(recorded, restricted_user, formats, current_record, files)
+            _summarize_request(ClosedRequest(recorded, recorded.entries[-1].logged_at), {}, names)
+            | _build_record_details(recorded, formats, current_record, files)
+            | {"timeline": build_record_timeline(recorded, formats, reader, is_auditor=is_auditor)}
             for recorded in recorded_requests
         ],
         current=current_url,
         history_url=find_history_url(request),
         deleted=not records.read_runs(task_key.run_id, task_key.dag_id),
-        withheld=restricted_user is not None,
+        withheld=not is_auditor,
     )
 
 
@@ -166,12 +156,15 @@ def _will_continue(record: RequestRecord) -> bool:
     return request.is_pending or request.status is RequestStatus.NOT_ASKED
 
 
-def _summarize_request(closed: ClosedRequest, names: DisplayNames) -> dict[str, Any]:
+def _summarize_request(
+    closed: ClosedRequest, outcomes: Mapping[str, Outcome], names: DisplayNames
+) -> dict[str, Any]:
     recorded = closed.recorded
     requester_name = ""
     if requester := recorded.requester:
         requester_name = names[describe_run_trigger(requester.username or requester.name, requester.run_type)]
-    ending = _find_ending(recorded, closed.stored)
+    outcome = outcomes.get(closed.stored.record.ti_id) if closed.stored else None
+    ending = read_closed_ending(recorded, closed.stored, outcome)
     return {
         "ending": ending,
         "subject": (recorded.question and recorded.question.subject) or humanize_id(closed.task_key.task_id),
@@ -181,31 +174,6 @@ def _summarize_request(closed: ClosedRequest, names: DisplayNames) -> dict[str, 
         "status": _describe_status(ending, names),
         "answered_at": closed.last_activity_at,
     }
-
-
-def _find_ending(recorded: RecordedRequest, stored: StoredRequest | None) -> Ending:
-    """Return how a request has ended, preferably from the audit log."""
-    if intervention := recorded.intervention:
-        return intervention
-    row = stored.record.row if stored else None
-    if outcome := recorded.outcome:
-        return recorded.convert_outcome(outcome, row.chosen_options if row else ())
-    if stored and row:
-        ending = read_description(stored).ending
-        if row.responded_at and (ending is None or ending.outcome == "cleared"):
-            # Before Airflow 3.4, a cleared task keeps the row of its previous attempt.
-            replies = (
-                (CountedAnswer(row.responded_by["name"], row.chosen_options),) if row.responded_by else ()
-            )
-            return Ending("answered", replies, row.chosen_options, timedout=not replies)
-        return ending or Ending("unrecorded")
-    if answer := recorded.final_answer:
-        return Ending(
-            "answered", (CountedAnswer(answer.owner or "", tuple(answer.details.chosen_options or ())),)
-        )
-    if recorded.filter_entries(entries.AirflowAnswer):
-        return Ending("unconfirmed")
-    return Ending("unreadable" if recorded.filter_entries(entries.Unreadable) else "unrecorded")
 
 
 def _describe_status(ending: Ending, names: DisplayNames) -> Status:
@@ -233,15 +201,11 @@ def _iter_notes(recorded: RecordedRequest, status: Status, names: DisplayNames) 
 
 def _build_record_details(
     recorded: RecordedRequest,
-    restricted_user: str | None,
     formats: Formats,
     record: RequestRecord | None,
     reader: FileReader,
 ) -> dict[str, Any]:
-    """Return the question and timeline.
-
-    :param restricted_user: A user who may not see the comments, changes and channels of other users.
-    """
+    """Return the question and its files."""
     callbacks = [
         log_entry.details
         for log_entry in recorded.filter_entries(entries.Answer)
@@ -249,8 +213,6 @@ def _build_record_details(
     ]
     snapshot = snapshots.get_entry_snapshot(callbacks[-1]) if callbacks else recorded.question
     question = snapshots.load_full_snapshot(recorded.task_key, snapshot or entries.Snapshot(subject=""))
-    timeline = list(_iter_timeline_entries(recorded, restricted_user, formats))
-    timeline += list_earlier_timeouts(recorded.entries, formats)
     return {
         "id": recorded.ti_id,
         "try_numbers": sorted({entry.try_number for entry in recorded.entries if entry.try_number}),
@@ -258,35 +220,8 @@ def _build_record_details(
         "form": render_markdown(snapshots.render_values_as_markdown(question, formats), limit=None),
         "has_lone_text": snapshots.get_lone_text(question) is not None,
         "truncated": question.truncated,
-        "timeline": sort_by_time(timeline),
         "files": list(_iter_file_links(recorded, question, record or recorded.task_key, reader)),
     }
-
-
-def _iter_timeline_entries(
-    recorded: RecordedRequest, restricted_user: str | None, formats: Formats
-) -> Iterator[TimelineEntry]:
-    effects_by_id = effects.compute_closed_effects(recorded.entries)
-    uncounted_ids = {entry_id for entry_id, effect in effects_by_id.items() if effect.counted is False}
-    revised_ids = find_revised_rejections(recorded.entries)
-    earlier_ids = questions.find_answers_to_earlier_questions(recorded.entries)
-    answers = {log_entry.id: log_entry for log_entry in recorded.filter_entries(entries.Answer)}
-    for log_entry in filter(describe_logged_action, recorded.entries):
-        entry = convert_log_entry(log_entry)
-        if log_entry.id in answers and restricted_user not in (None, log_entry.owner):
-            entry = replace(entry, comment=None, notes=())
-        elif log_entry.id in answers:
-            corrections = corrected_cells.read_corrections(answers[log_entry.id])
-            entry = replace(entry, changes=[correction.format_change(formats) for correction in corrections])
-        notes = list(entry.notes)
-        if log_entry.id in earlier_ids:
-            shows_input = restricted_user in (None, log_entry.owner)
-            question = describe_question(answers[log_entry.id].details, formats, shows_input=shows_input)
-            entry = replace(entry, question=question)
-        is_void = log_entry.id in uncounted_ids
-        if is_void:
-            notes.append(ASKED_AGAIN if log_entry.id in revised_ids else NOT_COUNTED)
-        yield replace(entry, notes=notes, is_void=is_void)
 
 
 def _iter_file_links(

@@ -37,11 +37,12 @@ from airflow_handoff.server.services.audit import (
     corrected_cells,
     effects,
     other_providers,
-    questions,
     reading,
     snapshots,
 )
-from airflow_handoff.server.services.audit.round_entries import find_revised_rejections
+from airflow_handoff.server.services.audit.answers import RecordedAnswer
+from airflow_handoff.server.services.audit.readers import Reader
+from airflow_handoff.server.services.audit.requests import RecordedRequest
 from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.tasks.past_events import find_unanswered_tickets
@@ -76,7 +77,7 @@ class EarlierQuestion(NamedTuple):
     is_truncated: bool
 
 
-def describe_question(
+def _describe_question(
     answer: kinds.Decision, formats: Formats, *, shows_input: bool
 ) -> EarlierQuestion | None:
     """Describe the question of an answer.
@@ -231,18 +232,60 @@ def build_answer_timeline(
     outcome: Outcome = {}
     if request.status is not RequestStatus.OPEN:
         outcome = read_outcomes([request]).get(record.ti_id, {})
+    pending_round = request.question_number if request.is_pending and request.state else None
+    recorded = RecordedRequest(log_entries, pending_round)  # It also has the requests before a clear.
     annotator = _AnswerAnnotator(request, log_entries)
-    entries = list(_iter_other_events(log_entries, user))
+    entries = list(_iter_other_events(log_entries, is_logged_in=user is not None))
     if is_complete:
         entries += _list_reminders(request, outcome)
         entries += _list_escalations(request, outcome)
-        entries += _list_task_endings(request, log_entries)
+        entries += _list_task_endings(request, recorded)
         entries += _list_unsaved_answers(all_entries, annotator.current_attempt_ids)
     if is_complete and user is not None:
-        entries += list_earlier_timeouts(log_entries, formats)
-    answers = _AnswerList(request, log_entries, outcome, annotator, formats, user)
+        entries += _list_earlier_timeouts(recorded, formats)
+    answers = _AnswerList(request, recorded, outcome, annotator, formats, user)
     entries += answers.list_entries()
-    return sort_by_time(entries), _WITHHELD_MESSAGE if answers.has_withheld else None
+    return _sort_by_time(entries), _WITHHELD_MESSAGE if answers.has_withheld else None
+
+
+def build_record_timeline(
+    recorded: RecordedRequest, formats: Formats, reader: Reader, *, is_auditor: bool
+) -> list[TimelineEntry]:
+    """Return the events of a request from its entries alone. Blocks on the database.
+
+    :param is_auditor: Whether the reader may see the comments, changes and channels of other users.
+    """
+    entries = list(_iter_other_events(recorded.entries, is_logged_in=True))
+    entries += _list_earlier_timeouts(recorded, formats)
+    for answer in recorded.answers:
+        shows_input = is_auditor or reader.is_author(answer.entry)
+        entry = _convert_answer(answer, formats, shows_input=shows_input)
+        if shows_input:
+            entry = replace(entry, changes=_describe_logged_corrections(answer, formats))
+        else:
+            entry = replace(entry, comment=None, notes=())
+        if answer.counted is False:
+            entry = replace(entry, notes=[*entry.notes, _explain_void_answer(answer)], is_void=True)
+        entries.append(entry)
+    return _sort_by_time(entries)
+
+
+def _convert_answer(answer: RecordedAnswer, formats: Formats, *, shows_input: bool) -> TimelineEntry:
+    """Return an answer with its question, if that has been replaced."""
+    entry = convert_log_entry(answer.entry)
+    if not answer.has_earlier_question:
+        return entry
+    return replace(entry, question=_describe_question(answer.details, formats, shows_input=shows_input))
+
+
+def _explain_void_answer(answer: RecordedAnswer) -> str:
+    return ASKED_AGAIN if answer.is_revised else NOT_COUNTED
+
+
+def _describe_logged_corrections(answer: RecordedAnswer, formats: Formats) -> list[CorrectionText]:
+    return [
+        correction.format_change(formats) for correction in corrected_cells.read_corrections(answer.entry)
+    ]
 
 
 class _AnswerList:
@@ -251,57 +294,62 @@ class _AnswerList:
     def __init__(
         self,
         request: StoredRequest,
-        log_entries: Sequence[AnyLogEntry],
+        recorded: RecordedRequest,
         outcome: Outcome,
         annotator: _AnswerAnnotator,
         formats: Formats,
         user: BaseUser | None,
     ) -> None:
-        self._log_entries = log_entries
+        self._recorded = recorded
         self._annotator = annotator
         self._formats = formats
-        self._user = user
+        self._reader = Reader(user) if user is not None else None
         self._is_auditor = user is not None and apiserver.may_access(
             user, "GET", "AUDIT_LOG", request.record.dag_id
         )
         # Users can edit the outcome XCom, so it only annotates entries of the audit log.
-        self._describe_changes = _build_change_describer(request, log_entries, outcome, formats)
+        self._describe_changes = _build_change_describer(request, recorded.entries, outcome, formats)
         self._visible_answers = _list_visible_answers(request, self._describe_changes)
         self._recorded_votes = list(_convert_stored_votes(outcome, self._describe_changes))
-        question_number = request.question_number if request.is_pending and request.state else None
-        self._earlier_ids = questions.find_answers_to_earlier_questions(log_entries, question_number)
         self.has_withheld = False
 
     def list_entries(self) -> list[TimelineEntry]:
         """Return each answer once. Call this only once."""
-        logged = [self._convert(entry) for entry in audit_log.filter_by_kind(self._log_entries, kinds.Answer)]
+        logged = [self._convert(answer) for answer in self._recorded.answers]
         return [*filter(None, logged), *self._visible_answers]
 
-    def _convert(self, log_entry: LogEntry[kinds.Answer]) -> TimelineEntry | None:
-        user = self._user
-        visible_match = _pop_match(self._visible_answers, log_entry)
-        match = _pop_match(self._recorded_votes, log_entry) or visible_match
-        shows_input = self._is_auditor or (user is not None and log_entry.owner == user.get_name())
-        entry = convert_log_entry(log_entry)
-        if log_entry.id in self._earlier_ids and user is not None:  # A signed link is for one question.
-            question = describe_question(log_entry.details, self._formats, shows_input=shows_input)
-            entry = replace(entry, question=question)
-        if match or shows_input or self._annotator.is_current_vote(log_entry):
-            changes = _describe_corrections(
-                log_entry, (match, visible_match), self._describe_changes, self._formats
-            )
-            entry = replace(entry, changes=changes)
-        elif user is not None:  # The record shows them as much.
+    def _convert(self, answer: RecordedAnswer) -> TimelineEntry | None:
+        reader = self._reader
+        visible_match = _pop_match(self._visible_answers, answer.entry)
+        match = _pop_match(self._recorded_votes, answer.entry) or visible_match
+        shows_input = self._is_auditor or (reader is not None and reader.is_author(answer.entry))
+        if reader is None:  # A signed link is for one question.
+            entry = convert_log_entry(answer.entry)
+        else:
+            entry = _convert_answer(answer, self._formats, shows_input=shows_input)
+        if match or shows_input or self._annotator.is_current_vote(answer):
+            entry = replace(entry, changes=self._describe_corrections(answer, (match, visible_match)))
+        elif reader is not None:  # The record shows them as much.
             entry = replace(entry, comment=None, notes=())
             self.has_withheld = True
         else:
             return None
         return replace(
             entry,
-            notes=[*entry.notes, *self._annotator.list_notes(log_entry, match)],
-            is_void=self._annotator.is_void(log_entry, match),
-            is_earlier=log_entry.details.ti_id not in self._annotator.current_attempt_ids,
+            notes=[*entry.notes, *self._annotator.list_notes(answer, match)],
+            is_void=self._annotator.is_void(answer, match),
+            is_earlier=answer.details.ti_id not in self._annotator.current_attempt_ids,
         )
+
+    def _describe_corrections(
+        self, answer: RecordedAnswer, matches: Sequence[TimelineEntry | None]
+    ) -> Sequence[CorrectionText]:
+        """Prefer its vote, with which the form's labels are known."""
+        for match in matches:
+            if match and match.changes:
+                return match.changes
+        changes = self._describe_changes(answer.details.changed or {})
+        return changes or _describe_logged_corrections(answer, self._formats)
 
 
 def _read_times(outcome: Outcome, name: str) -> list[datetime]:
@@ -329,12 +377,12 @@ def _list_escalations(request: StoredRequest, outcome: Outcome) -> list[Timeline
     return [TimelineEntry(due_at, "The request", "was escalated") for due_at in times]
 
 
-def _list_task_endings(request: StoredRequest, log_entries: Sequence[AnyLogEntry]) -> list[TimelineEntry]:
+def _list_task_endings(request: StoredRequest, recorded: RecordedRequest) -> list[TimelineEntry]:
     """Return the endings that no user has caused. Airflow's defaults are listed with the answers."""
     row = request.record.row
-    earlier_timeouts = questions.find_earlier_timeouts(log_entries)
+    earlier_timeouts = recorded.earlier_timeouts
     entries = []
-    for log_entry in audit_log.filter_by_kind(log_entries, kinds.Outcome):
+    for log_entry in recorded.filter_entries(kinds.Outcome):
         details = log_entry.details
         if details.ti_id != request.record.ti_id or log_entry in earlier_timeouts:
             continue
@@ -345,14 +393,14 @@ def _list_task_endings(request: StoredRequest, log_entries: Sequence[AnyLogEntry
     return entries[-1:]
 
 
-def list_earlier_timeouts(log_entries: Sequence[AnyLogEntry], formats: Formats) -> list[TimelineEntry]:
+def _list_earlier_timeouts(recorded: RecordedRequest, formats: Formats) -> list[TimelineEntry]:
     """Return each timeout of an earlier question, with that question."""
     entries = []
-    for log_entry in questions.find_earlier_timeouts(log_entries):
+    for log_entry in recorded.earlier_timeouts:
         entry = TimelineEntry(log_entry.logged_at, "The request", "timed out")
         if options := log_entry.details.chosen_options:
             entry = replace(entry, user="The timeout default", action=describe_choice(options))
-        question = describe_question(log_entry.details, formats, shows_input=False)
+        question = _describe_question(log_entry.details, formats, shows_input=False)
         entries.append(replace(entry, question=question))
     return entries
 
@@ -372,29 +420,12 @@ def _list_unsaved_answers(log_entries: Sequence[AnyLogEntry], attempt_ids: set[s
     return list(entries.values())
 
 
-def _describe_corrections(
-    log_entry: LogEntry[kinds.Answer],
-    matches: Sequence[TimelineEntry | None],
-    describe_changes: ChangeDescriber,
-    formats: Formats,
-) -> Sequence[CorrectionText]:
-    """Describe an answer's corrections, preferably from its vote, with which the form's labels are known."""
-    for match in matches:
-        if match and match.changes:
-            return match.changes
-    if changes := describe_changes(log_entry.details.changed or {}):
-        return changes
-    return [correction.format_change(formats) for correction in corrected_cells.read_corrections(log_entry)]
-
-
 class _AnswerAnnotator:
     """Says whether the answers in the audit log still count for a request."""
 
     def __init__(self, request: StoredRequest, log_entries: Sequence[AnyLogEntry]) -> None:
         record = request.record
         self._request = request
-        self._effects = effects.compute_closed_effects(log_entries)
-        self._revised_ids = find_revised_rejections(log_entries)
         closings = audit_log.filter_by_kind(log_entries, kinds.Closing)
         self._own_closings = [entry.details for entry in closings if entry.try_number == record.try_number]
         self.current_attempt_ids = {record.ti_id}
@@ -404,60 +435,59 @@ class _AnswerAnnotator:
             log_entry.try_number == record.try_number for log_entry in log_entries
         )
 
-    def is_current_vote(self, log_entry: LogEntry[kinds.Answer]) -> bool:
+    def is_current_vote(self, answer: RecordedAnswer) -> bool:
         """Return whether an entry is a vote that was cast since the last clear."""
-        return log_entry.details.is_vote and log_entry.details.ti_id in self.current_attempt_ids
+        return answer.details.is_vote and answer.details.ti_id in self.current_attempt_ids
 
-    def is_void(self, log_entry: LogEntry[kinds.Answer], match: TimelineEntry | None) -> bool:
+    def is_void(self, answer: RecordedAnswer, match: TimelineEntry | None) -> bool:
         """Return whether an answer no longer counts.
 
         :param match: The same answer in the request's state or outcome.
         """
         if match and match.is_void:
             return True
-        if log_entry.id in self._effects:
-            return self._effects[log_entry.id].counted is False
+        if answer.effect is not None:
+            return answer.counted is False
         # A pending request has dropped a vote that was replaced or invalid.
-        return self._request.status is RequestStatus.OPEN and self.is_current_vote(log_entry) and not match
+        return self._request.status is RequestStatus.OPEN and self.is_current_vote(answer) and not match
 
-    def list_notes(self, log_entry: LogEntry[kinds.Answer], match: TimelineEntry | None) -> list[str]:
+    def list_notes(self, answer: RecordedAnswer, match: TimelineEntry | None) -> list[str]:
         """Return the notes for an answer.
 
         :param match: The same answer in the request's state or outcome.
         """
         notes = list(match.notes) if match else []
-        if self.is_void(log_entry, match) and not notes:
-            notes.append(ASKED_AGAIN if log_entry.id in self._revised_ids else NOT_COUNTED)
+        if self.is_void(answer, match) and not notes:
+            notes.append(_explain_void_answer(answer))
         attempt = self._request.record.try_number
-        if not log_entry.try_number or log_entry.try_number >= attempt:
+        if not answer.entry.try_number or answer.entry.try_number >= attempt:
             return notes
         if notes:
-            return [*notes, f"attempt {log_entry.try_number}"]
-        notes.append(f"attempt {log_entry.try_number}")
-        if match or self._is_in_own_outcome(log_entry) or self._is_replayed(log_entry):
+            return [*notes, f"attempt {answer.entry.try_number}"]
+        notes.append(f"attempt {answer.entry.try_number}")
+        if match or self._is_in_own_outcome(answer) or self._is_replayed(answer):
             notes.append(f"counted in attempt {attempt}")
         elif self._has_asked:
             notes.append(f"asked again in attempt {attempt}")
         return notes
 
-    def _is_replayed(self, log_entry: LogEntry[kinds.Answer]) -> bool:
+    def _is_replayed(self, answer: RecordedAnswer) -> bool:
         """Return whether this attempt has reused the answer to an earlier call of ``ask()``."""
-        answer = log_entry.details
-        call = answer.recovery
-        if call is None or not call.call_name or answer.ti_id not in self.current_attempt_ids:
+        call = answer.details.recovery
+        if call is None or not call.call_name or answer.details.ti_id not in self.current_attempt_ids:
             return False
         if self._request.is_pending and call.question_number >= self._request.question_number:
             return False
-        return self._effects.get(log_entry.id, effects.Effect()).counted is True
+        return answer.counted is True
 
-    def _is_in_own_outcome(self, log_entry: LogEntry[kinds.Answer]) -> bool:
+    def _is_in_own_outcome(self, answer: RecordedAnswer) -> bool:
         """Return whether this attempt has closed with an answer. Another may have, and failed afterwards."""
-        if log_entry.id not in self._effects or log_entry.details.ti_id not in self.current_attempt_ids:
+        if answer.effect is None or answer.details.ti_id not in self.current_attempt_ids:
             return False
         for closing in self._own_closings:
             if closing.voters is None:  # Early releases did not record them.
                 return True
-            if any(effects.find_vote_entry(voter, [log_entry]) for voter in closing.voters):
+            if any(effects.find_vote_entry(voter, [answer.entry]) for voter in closing.voters):
                 return True
         return False
 
@@ -516,17 +546,16 @@ def _add_answer_details(entry: TimelineEntry, answer: kinds.Answer, answered_at:
     )
 
 
-def _iter_other_events(log_entries: Sequence[AnyLogEntry], user: BaseUser | None) -> Iterator[TimelineEntry]:
-    """Yield withdrawals, marks and, for logged-in users, reassignments and unreadable entries."""
+def _iter_other_events(log_entries: Sequence[AnyLogEntry], *, is_logged_in: bool) -> Iterator[TimelineEntry]:
+    """Yield withdrawals and marks. Only logged-in users see the other events that are no answers."""
     for log_entry in log_entries:
         is_public = isinstance(log_entry.details, kinds.Withdrawn | kinds.Marked)
-        if is_public or (
-            user is not None and isinstance(log_entry.details, kinds.Reassigned | kinds.Unreadable)
-        ):
+        needs_login = isinstance(log_entry.details, kinds.Reassigned | kinds.Unreadable | kinds.AirflowAnswer)
+        if is_public or (is_logged_in and needs_login):
             yield convert_log_entry(log_entry)
 
 
-def sort_by_time(entries: list[TimelineEntry]) -> list[TimelineEntry]:
+def _sort_by_time(entries: list[TimelineEntry]) -> list[TimelineEntry]:
     """Return the entries from the oldest to the newest."""
     return sorted(entries, key=lambda entry: entry.at or datetime.now(UTC))
 

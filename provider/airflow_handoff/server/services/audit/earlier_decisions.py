@@ -9,9 +9,10 @@ from airflow_handoff._store.audit_log import LogEntry
 from airflow_handoff.hitl.presentation.earlier_attempts import (
     EarlierDecision,
 )
-from airflow_handoff.hitl.presentation.status import CountedAnswer, Ending
+from airflow_handoff.hitl.presentation.status import Ending
 from airflow_handoff.hitl.question import APPROVE, REJECT
-from airflow_handoff.server.services.audit import corrected_cells, effects, reading, snapshots
+from airflow_handoff.server.services.audit import corrected_cells, effects, snapshots
+from airflow_handoff.server.services.audit.answers import get_round
 from airflow_handoff.server.services.audit.effects import AnswerEntry
 from airflow_handoff.server.services.audit.requests import RecordedRequest
 
@@ -24,16 +25,11 @@ def iter_decisions(request: RecordedRequest) -> Iterator[EarlierDecision]:
         if ending.is_decision:
             yield _build_decision(request, ending, outcome)
     # The task may have failed, or have been cleared, before it could process the deciding answer.
-    for answer in request.filter_entries(entries.Answer)[-1:]:
+    for answer in request.answers[-1:]:
         details = answer.details
         is_deciding = not details.is_vote or (details.recovery and details.recovery.rejects)
-        if is_deciding and all(outcome.id < answer.id for outcome in outcomes):
-            delegator = details.on_behalf_of.name if details.on_behalf_of else None
-            options = tuple(details.chosen_options or ())
-            reply = CountedAnswer(
-                reading.get_respondent(answer).name, options, details.responded_at, delegator
-            )
-            yield _build_decision(request, Ending("answered", (reply,)), answer)
+        if is_deciding and all(outcome.id < answer.entry.id for outcome in outcomes):
+            yield _build_decision(request, Ending("answered", (answer.reply,)), answer.entry)
     if not request.is_released:
         for mark in request.filter_entries(entries.Marked):
             yield _build_decision(request, Ending("marked", by=mark.owner or ""), mark)
@@ -83,7 +79,7 @@ def _summarize_decision(
         snapshot.subject if snapshot else None,
         ti_id=request.ti_id,
         map_index=entry.task_key.map_index,
-        question_number=_get_round(answers[-1] if answers else entry),
+        question_number=get_round((answers[-1] if answers else entry).details),
     )
     if ending.options != (APPROVE,):
         return decision
@@ -110,11 +106,7 @@ def _list_deciding_answers(request: RecordedRequest, ending: Ending) -> list[Ans
         return []
     if not last_answer.details.is_vote:
         return [last_answer]
-    return [answer for answer in answers if _get_round(answer) == _get_round(last_answer)]
-
-
-def _get_round(entry: LogEntry[entries.Decision]) -> int:
-    return entry.details.recovery.question_number if entry.details.recovery else 1
+    return [answer.entry for answer in request.answers if answer.round == get_round(last_answer.details)]
 
 
 def _count_changes(answers: Sequence[AnswerEntry], released_table: entries.StoredTable | None) -> int:

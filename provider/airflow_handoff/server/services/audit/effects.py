@@ -18,7 +18,6 @@ from airflow_handoff.hitl.export import DecisionKind
 from airflow_handoff.hitl.presentation.status import classify_answer
 from airflow_handoff.hitl.question import APPROVE, APPROVED_OUTCOMES
 from airflow_handoff.server.services.audit import reading
-from airflow_handoff.server.services.audit.requests import is_final_answer
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 
 _CLOSING_EVENTS = (Event.OUTCOME, Event.WITHDRAWN, Event.MARKED)
@@ -72,6 +71,11 @@ def classify_decision(details: entries.Details) -> DecisionKind | None:
         case entries.Unreadable():
             return "unreadable"
     return None
+
+
+def is_final_answer(answer: entries.Answer) -> bool:
+    """Return whether an answer is known to have no outcome of its own. Early releases do not say."""
+    return "expects_outcome" in answer.model_fields_set and not answer.awaits_outcome
 
 
 def _get_outcome(closing: entries.Closing) -> str | None:

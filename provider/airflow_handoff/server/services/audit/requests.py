@@ -7,6 +7,7 @@ request, which therefore stays one after its run is deleted.
 
 from __future__ import annotations
 
+import functools
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -29,6 +30,8 @@ from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.hitl.presentation.status import CHOICE_OUTCOMES, CountedAnswer, Ending
 from airflow_handoff.hitl.question import APPROVED_OUTCOMES
 from airflow_handoff.hitl.uploads import Upload, find_uploads
+from airflow_handoff.server.services.audit.answers import RecordedAnswer, list_answers
+from airflow_handoff.server.services.audit.effects import is_final_answer
 
 
 @dataclass(frozen=True)
@@ -36,9 +39,11 @@ class RecordedRequest:
     """What the audit log has about a request.
 
     :param entries: The entries of all its attempts, oldest first. Other providers' requests may have none.
+    :param pending_round: Its open round or call of ``ask()``, if that is known.
     """
 
     entries: Sequence[AnyLogEntry] = ()
+    pending_round: int | None = None
 
     @property
     def ti_id(self) -> str:
@@ -73,14 +78,36 @@ class RecordedRequest:
             return Ending("marked", by=marks[-1].owner or "")
         return None
 
+    @functools.cached_property
+    def answers(self) -> list[RecordedAnswer]:
+        """All its answers, oldest first."""
+        return list_answers(self.entries, self.pending_round)
+
     @property
-    def final_answer(self) -> LogEntry[Answer] | None:
+    def final_answer(self) -> RecordedAnswer | None:
         """The answer that has ended another provider's request. Its task records no outcome."""
-        if self.filter_entries(Requested):
+        if self.filter_entries(Requested) or not self.answers:
             return None
-        return next(
-            (entry for entry in self.filter_entries(Answer)[-1:] if is_final_answer(entry.details)), None
-        )
+        return self.answers[-1] if is_final_answer(self.answers[-1].details) else None
+
+    @property
+    def earlier_timeouts(self) -> list[LogEntry[Outcome]]:
+        """The timeouts after which its task has asked again."""
+        last_id = max((entry.id for entry in self.filter_entries(Requested)), default=0)
+        return [
+            entry for entry in self.filter_entries(Outcome) if entry.details.timedout and entry.id < last_id
+        ]
+
+    def find_ending(self, row_options: Sequence[str] = ()) -> Ending | None:
+        """Return how it has ended, if an entry says so.
+
+        :param row_options: The options in the HITL row, for an outcome that was recorded without its options.
+        """
+        if intervention := self.intervention:
+            return intervention
+        if outcome := self.outcome:
+            return self.convert_outcome(outcome, row_options)
+        return None
 
     @property
     def is_released(self) -> bool:
@@ -134,11 +161,6 @@ class TaskRequests(NamedTuple):
 
     current: RecordedRequest
     cleared: Sequence[RecordedRequest] = ()
-
-
-def is_final_answer(answer: Answer) -> bool:
-    """Return whether an answer is known to have no outcome of its own. Early releases do not say."""
-    return "expects_outcome" in answer.model_fields_set and not answer.awaits_outcome
 
 
 def build_recorded_ending(
