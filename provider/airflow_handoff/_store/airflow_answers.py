@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Sequence
 from typing import TYPE_CHECKING, Any
 
 from airflow.models.log import Log
-from sqlalchemy import Text, func, literal, or_, select, type_coerce
+from sqlalchemy import Text, and_, func, literal, or_, select, type_coerce
 from sqlalchemy.orm import aliased
 
 from airflow_handoff._schema.keys import Event
@@ -18,7 +18,7 @@ from airflow_handoff._store import audit_log, tries
 from airflow_handoff._store.entry_conditions import match_same_task
 from airflow_handoff._store.inbox import RequestFilters
 from airflow_handoff._store.records import TaskKey
-from airflow_handoff._store.sql import fetch_rows, match_time_range, select_json_between
+from airflow_handoff._store.sql import cache_by_dialect, fetch_rows, match_time_range, select_json_between
 
 if TYPE_CHECKING:
     from airflow_handoff._store.sql import AnySelect
@@ -41,10 +41,11 @@ def _match_own_fields() -> Any:
     return Log.extra.startswith('{"version": ') | Log.extra.startswith('{"ti_id": ')
 
 
-def list_unconfirmed_conditions() -> list[Any]:
+@cache_by_dialect
+def match_unconfirmed() -> Any:
     """Match the answers of which nothing else is known. The query needs ``tries.include_all``."""
     is_unconfirmed = [~_select_confirming_tries(source).exists() for source in _list_sources()]
-    return [match_written_by_airflow(), ~_match_forwarded(), ~_match_bypassed(), *is_unconfirmed]
+    return and_(match_written_by_airflow(), ~_match_forwarded(), ~_match_bypassed(), *is_unconfirmed)
 
 
 def match_confirmed(list_conditions: Callable[[tries.Tries], Sequence[Any]]) -> Any:
@@ -60,7 +61,7 @@ def match_confirmed(list_conditions: Callable[[tries.Tries], Sequence[Any]]) -> 
 def read_unconfirmed(task_key: TaskKey, where: Sequence[Any]) -> list[audit_log.AnyLogEntry]:
     """Read the unconfirmed answers to all instances of a task that meet SQL conditions, oldest first."""
     of_task = RequestFilters(dag_ids=[task_key.dag_id], run_id=task_key.run_id, task_id=task_key.task_id)
-    conditions = (*of_task.build_conditions(Log), *list_unconfirmed_conditions(), *where)
+    conditions = (*of_task.build_conditions(Log), match_unconfirmed(), *where)
     return audit_log.read_matching_entries(*conditions)
 
 
@@ -114,6 +115,7 @@ def _select_confirming_tries(source: tries.Tries) -> AnySelect:
     return query.correlate(Log)
 
 
+@cache_by_dialect
 def _match_forwarded() -> Any:
     """Handoff forwards the answers to other providers' requests, and records them afterwards."""
     answer = aliased(Log)
@@ -127,6 +129,7 @@ def _match_forwarded() -> Any:
     return answers.correlate(Log).exists()
 
 
+@cache_by_dialect
 def _match_bypassed() -> Any:
     """Match the entries that were written while a request of Handoff's was open."""
     asked, closed = aliased(Log), aliased(Log)

@@ -5,7 +5,6 @@ They come from disjoint sources, which :class:`Source` lists. Each request is fo
 
 from __future__ import annotations
 
-import functools
 import heapq
 import json
 from collections import Counter
@@ -48,6 +47,7 @@ from airflow_handoff._store.inbox import (
 )
 from airflow_handoff._store.records import build_map_index_column
 from airflow_handoff._store.sql import (
+    cache_by_dialect,
     fetch_rows,
     fetch_scalar,
     get_dialect,
@@ -310,7 +310,7 @@ def _select_unconfirmed(filters: RequestFilters) -> AnySelect:
     """Airflow's entry has no question, and its values are not shown, so only its origin is searched."""
     columns = (Log.id, Log.dag_id, Log.run_id, Log.task_id, Log.dttm, Log.task_id.label("subject"))
     query = select(*columns, false(), null().label("map_index"), null().label("try_number")).where(
-        *airflow_answers.list_unconfirmed_conditions(),
+        airflow_answers.match_unconfirmed(),
         *filters.build_conditions(Log),
         *filters.entry_conditions,
         *match_time_range(Log.dttm, filters.since, filters.until),
@@ -373,7 +373,7 @@ def _match_word_in_answered(word: str, filters: RequestFilters) -> ColumnElement
 
 
 def _select_logged(filters: RequestFilters) -> AnySelect:
-    query = _select_last_entries(get_dialect())
+    query = _select_last_entries()
     if filters.approver:
         other_log = aliased(Log)
         answers = select(other_log.id).where(
@@ -431,8 +431,8 @@ def _match_word(log_table: Any, word: str) -> ColumnElement[bool]:
     )
 
 
-@functools.cache
-def _select_last_entries(_dialect: str) -> AnySelect:
+@cache_by_dialect
+def _select_last_entries() -> AnySelect:
     """Select the last entry of each request that has no pending or answered row in ``hitl_detail``."""
     other_log = aliased(Log)
     later_entries = select(other_log.id).where(

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import json
 import re
 import zlib
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextvars import ContextVar
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 
 from pydantic_core import from_json
 
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
     AnySelect = Select[*tuple[Any, ...]]
     AnyRow = Row[*tuple[Any, ...]]
 
+P = ParamSpec("P")
 T = TypeVar("T")
 
 #: The size of text columns such as ``log.extra`` on MySQL.
@@ -77,6 +79,16 @@ def get_dialect() -> str:
     from airflow import settings
 
     return str(settings.engine.dialect.name) if settings.engine else ""
+
+
+def cache_by_dialect(build: Callable[P, T]) -> Callable[P, T]:
+    """Build an SQL expression only once. That can take longer than running it."""
+
+    @functools.cache
+    def build_for_dialect(_dialect: str, *args: Any, **kwargs: Any) -> T:
+        return build(*args, **kwargs)
+
+    return functools.wraps(build)(lambda *args, **kwargs: build_for_dialect(get_dialect(), *args, **kwargs))
 
 
 @contextlib.contextmanager
