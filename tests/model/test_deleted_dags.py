@@ -5,15 +5,17 @@ from __future__ import annotations
 import hashlib
 import io
 import json
+import uuid
 from datetime import UTC, datetime
 
 import pytest
+from airflow import settings
 from airflow.api.common.delete_dag import delete_dag
 from airflow.models import DagModel, Log
 from airflow.models.dag_version import DagVersion
 from airflow.utils.session import create_session
 from dev.payments import Payments, add_step
-from sqlalchemy import delete, update
+from sqlalchemy import delete, event, insert, select, update
 from tests.model.history_pages import read_list_rows
 from tests.model.roles import add_user
 from tests.unit.spreadsheets import read_sheets
@@ -25,6 +27,7 @@ from airflow_handoff.operators.hitl import ApprovalOperator
 
 SECRET = "Salary of Kim"
 SHA256 = hashlib.sha256(SECRET.encode()).hexdigest()
+_COPIED_COLUMNS = ("dttm", "event", "owner", "run_id", "task_id", "map_index", "try_number")
 
 
 def build_salaries():
@@ -172,3 +175,39 @@ def test_own_answers_belong_to_the_account_and_not_to_its_name(airflow):
         assert [count_own_answers(user) for user in ("ada", "bob")] == [(1, 1), (0, 0)]
     finally:
         airflow.edit_user("bob", username="bob")
+
+
+def add_deleted_dags(run, numbers):
+    """Copy a run's entries to Dags that do not exist."""
+    with create_session() as session:
+        originals = session.scalars(select(Log).filter_by(dag_id=run.dag_id, task_id="review")).all()
+        ti_id = str(run.airflow.task_instance(run.dag_id, "review").id)
+        for number in numbers:
+            new_id = str(uuid.uuid4())
+            for entry in originals:
+                columns = {name: getattr(entry, name) for name in _COPIED_COLUMNS}
+                extra = entry.extra and entry.extra.replace(ti_id, new_id)
+                session.execute(
+                    insert(Log).values(**columns, dag_id=f"gone_{run.dag_id}_{number}", extra=extra)
+                )
+
+
+def test_more_deleted_dags_need_no_more_queries(airflow):
+    def count_queries():
+        statements = []
+
+        def listener(connection, cursor, statement, *_):
+            statements.append(statement)
+
+        event.listen(settings.engine, "after_cursor_execute", listener)
+        response = airflow.call("admin", "GET", f"/handoff/history?dag=gone_{run.dag_id}&per_page=5")
+        event.remove(settings.engine, "after_cursor_execute", listener)
+        assert response.text.count(">Buy chairs?<") == 5
+        return len(statements)
+
+    run = Payments(airflow, build_chairs)
+    run.answer("review", "Approve")
+    add_deleted_dags(run, range(5))
+    few = count_queries()
+    add_deleted_dags(run, range(5, 30))
+    assert count_queries() <= few
