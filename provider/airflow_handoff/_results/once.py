@@ -13,7 +13,10 @@ from collections import deque
 from collections.abc import Callable, Coroutine, Iterator, Mapping
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
+from numbers import Integral
+from types import NoneType
 from typing import Any
+from uuid import UUID
 
 from pendulum import FixedTimezone
 from pydantic import RootModel
@@ -34,6 +37,15 @@ _TYPES: dict[str, type] = {
     "date": date,
     "time": time,
     "timedelta": timedelta,
+}
+#: JSON keeps these types only in a value. A ``bool`` is also an integer, so it comes first.
+_KEY_TYPES: dict[str, type] = {"bool": bool, "int": Integral, "float": float, "none": NoneType, "uuid": UUID}
+_KEY_PARSERS: dict[str, Callable[[str], object]] = {
+    "bool": lambda text: text.lower() == "true",
+    "int": int,
+    "float": float,
+    "none": lambda text: None,
+    "uuid": UUID,
 }
 #: Follows the name if the last step of each path is itself of that type, as in a total by date.
 _KEY_SUFFIX = " key"
@@ -57,7 +69,7 @@ def _iter_typed_paths(value: Any, json_value: Any, path: Path) -> Iterator[tuple
     if isinstance(value, RootModel):
         value = value.root
     if isinstance(json_value, str):
-        if type_name := _find_type_name(value, json_value):
+        if type_name := _find_type_name(value, json_value, _TYPES):
             yield type_name, path
     elif isinstance(json_value, list):
         if isinstance(value, list | tuple | set | frozenset | deque) and len(value) == len(json_value):
@@ -65,7 +77,7 @@ def _iter_typed_paths(value: Any, json_value: Any, path: Path) -> Iterator[tuple
                 yield from _iter_typed_paths(item, json_value[index], (*path, index))
     elif isinstance(json_value, dict):
         for key, json_key, item in _pair_entries(value, json_value):
-            if type_name := _find_type_name(key, json_key):
+            if type_name := _find_type_name(key, json_key, _TYPES | _KEY_TYPES):
                 yield type_name + _KEY_SUFFIX, (*path, json_key)
             yield from _iter_typed_paths(item, json_value[json_key], (*path, json_key))
 
@@ -78,8 +90,8 @@ def _pair_entries(value: object, json_value: Mapping[str, Any]) -> list[tuple[An
     return [(key, key, item) for key, item in entries.items() if key in json_value]
 
 
-def _find_type_name(value: object, text: str) -> str | None:
-    for type_name, cls in _TYPES.items():
+def _find_type_name(value: object, text: str, types: Mapping[str, type]) -> str | None:
+    for type_name, cls in types.items():
         if isinstance(value, cls):
             with contextlib.suppress(ValueError, ArithmeticError):  # A serializer may write any other text.
                 _parse_text(type_name, text)
@@ -111,6 +123,8 @@ def restore_types(json_value: Any, paths: TypePaths) -> Any:
 
 
 def _parse_text(type_name: str, text: str) -> object:
+    if type_name in _KEY_PARSERS:
+        return _KEY_PARSERS[type_name](text)
     if type_name == "decimal":  # Pydantic would refuse NaN and infinity.
         return Decimal(text)
     value = build_adapter(_TYPES[type_name]).validate_python(text)

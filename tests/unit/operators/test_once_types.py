@@ -7,6 +7,7 @@ import json
 from dataclasses import dataclass
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
+from uuid import UUID
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -44,11 +45,11 @@ KEPT = [
     [DAY, NOON, datetime(2027, 1, 15, 12, 0, 0, 7), time(9, 30), timedelta(days=-400, microseconds=1)],
     {"rows": [{"price": PRICE, "text": "42.50", "day": "2027-01-15"}, {"price": None}]},
     {DAY: {PRICE: [DAY]}},
+    {4711: "paid", "4712": {2.5: PRICE, False: 1, None: 2, UUID(int=7): 3}},
 ]
 CONVERTED = [
     (lambda: (PRICE, {DAY}), [PRICE, [DAY]]),
     (lambda: (price for price in [PRICE]), [PRICE]),
-    (lambda: {7: PRICE}, {"7": PRICE}),
     (lambda: NOON.astimezone(ZoneInfo("Europe/Berlin")), NOON),
     (
         lambda: Invoice(Total=PRICE, due=DAY, printed=DAY),
