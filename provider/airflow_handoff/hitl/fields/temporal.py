@@ -12,14 +12,21 @@ from pydantic_core import SchemaValidator, to_jsonable_python
 
 from airflow_handoff._utils.timestamps import assume_utc
 from airflow_handoff.hitl.fields.base import FieldType, Formats, InvalidInput, Path
+from airflow_handoff.hitl.fields.numbers import Number
 
 #: A keyword in the schema of a date-time. If it is true, values must have a UTC offset. If it is false, they
 #: must not. Without it, the current value decides how input is read.
 ZONED = "zoned"
 _UNITS = {"d": "days", "h": "hours", "m": "minutes", "s": "seconds"}
-_AMOUNT = re.compile(r"(\d{1,12}(?:\.\d{1,6})?) ?(d(?:ays?)?|h(?:ours?)?|m(?:in(?:utes?)?)?|s(?:econds?)?) ?")
+#: As Pydantic reads it.
+_YEAR = timedelta(days=365)
+_YEARS = re.compile(r"(?<=P)(\d+)Y", re.IGNORECASE)
+_TYPED_YEARS = re.compile(r"\A(\d{1,4}) ?y(?:ears?)? ?")
+_AMOUNT = re.compile(
+    r"(\d{1,12}(?:[.,]\d{1,6}){0,2}) ?(d(?:ays?)?|h(?:ours?)?|m(?:in(?:utes?)?)?|s(?:econds?)?) ?"
+)
 #: A capital M that follows no hours, or any M before days.
-_MAY_BE_MONTHS = re.compile(r"^[^hH]*M(?![iI])|[mM] ?[\d.]+ ?[dD]")
+_MAY_BE_MONTHS = re.compile(r"^[^hH]*M(?![iI])|[mM] ?[\d.,]+ ?[dD]")
 
 
 def _parse_iso(type_name: str, value: object) -> Any:
@@ -238,14 +245,19 @@ class Duration(FieldType):
         duration = self._load(value)
         if _has_months(value):  # Months have no fixed length.
             return str(value)
+        sign = "-" if duration < timedelta() else ""
         length = abs(duration)
+        parts = []
+        # A calendar year may have 366 days. Stored texts are part of digests, and keep their days.
+        if (years := _count_years(value)) and not formats.is_stored:
+            parts.append("1 year" if years == 1 else f"{years} years")
+            length -= years * _YEAR
         seconds = f"{length.seconds % 60}.{length.microseconds:06}".rstrip("0").rstrip(".")
         amounts = (length.days, length.seconds // 3600, length.seconds // 60 % 60, seconds)
-        text = " ".join(
+        parts += [
             f"{amount}{unit}" for amount, unit in zip(amounts, _UNITS, strict=True) if str(amount) != "0"
-        )
-        sign = "-" if duration < timedelta() else ""
-        return sign + (text or "0s")
+        ]
+        return sign + (" ".join(parts) or "0s")
 
     def _format_for_display(self, value: Any, formats: Formats) -> str:
         return self._format_for_input(value, formats)
@@ -255,14 +267,33 @@ class Duration(FieldType):
         unsigned = text.removeprefix("-").lower()
         if unsigned.startswith("p"):
             length = self._load(text)
-            return text if _has_months(text.upper()) else _format_iso_duration(length)
-        if not unsigned or _AMOUNT.sub("", unsigned):
+            return text if _has_months(text.upper()) or _count_years(text) else _format_iso_duration(length)
+        years = _TYPED_YEARS.match(unsigned)
+        rest = _TYPED_YEARS.sub("", unsigned)
+        if not unsigned or _AMOUNT.sub("", rest):
             raise ValueError(f"not a duration: {text!r}")
-        if _MAY_BE_MONTHS.search(text):
+        if _MAY_BE_MONTHS.search(text) or (years and re.fullmatch(r"\d+ ?m", rest)):
             raise InvalidInput("M can mean months. Enter days or minutes, for example 180d or 6min")
-        parts = (timedelta(**{_UNITS[unit[0]]: float(amount)}) for amount, unit in _AMOUNT.findall(unsigned))
+        parts = (
+            timedelta(**{_UNITS[unit[0]]: self._parse_amount(amount, unit, formats)})
+            for amount, unit in _AMOUNT.findall(rest)
+        )
         length = sum(parts, timedelta())
-        return _format_iso_duration(-length if text.startswith("-") else length)
+        sign = "-" if text.startswith("-") else ""
+        if years and int(years[1]):
+            return f"{sign}P{int(years[1])}Y{_format_iso_duration(length)[1:] if length else ''}"
+        return _format_iso_duration(-length if sign else length)
+
+    def _parse_amount(self, amount: str, unit: str, formats: Formats) -> float:
+        """Read a number as any other field does. The input itself shows seconds with a point."""
+        if unit[0] == "s" and re.fullmatch(r"[1-5]?\d\.\d+", amount) and f"{amount}S" in str(self.sample):
+            return float(amount)
+        return float(Number({})._parse(amount, formats))
+
+
+def _count_years(iso_duration: str) -> int:
+    match = _YEARS.search(iso_duration)
+    return int(match[1]) if match else 0
 
 
 def _has_months(iso_duration: str) -> bool:

@@ -221,7 +221,10 @@ def test_tables_are_compared_by_cell_and_escaped() -> None:
     [
         ("400d", "P400D"),
         ("-400d 1h", "-P400DT1H"),
-        ("P1Y", "P365D"),
+        ("P1Y", "P1Y"),
+        ("10 years", "P10Y"),
+        ("-1 year 35d 2h", "-P1Y35DT2H"),
+        ("1.5d", "P1DT12H"),
         ("P6M", "P6M"),
         ("0s", "PT0S"),
         ("6m", "PT6M"),
@@ -234,7 +237,23 @@ def test_a_duration_reaches_the_task_as_the_page_shows_it(text, value):
     assert resolve_schema_type({"type": "string", "format": "duration"}).parse(text, Formats("en")) == value
 
 
-@pytest.mark.parametrize("text", ["6M", "6 M", "1d 6M", "6m 3d"])
+def test_numbers_in_a_duration_are_read_like_other_numbers():
+    """In German, 1.095 is a thousand and ninety-five."""
+    duration = resolve_schema_type({"type": "string", "format": "duration"})
+    assert duration.parse("1,5h", Formats("de")) == "PT1H30M"
+    with pytest.raises(InvalidInput, match="Enter 1095 or 1,0950"):
+        duration.parse("1.095d", Formats("de"))
+
+
+@pytest.mark.parametrize(("value", "text"), [("P10Y", "10 years"), ("PT1M1.125S", "1m 1.125s")])
+def test_a_duration_is_shown_as_the_task_gets_it(value, text):
+    """Ten calendar years have more than 3,650 days."""
+    duration = resolve_schema_type({"type": "string", "format": "duration"}, value)
+    assert duration.format_for_input(value, Formats("de")) == text
+    assert duration.parse(text, Formats("de")) == value
+
+
+@pytest.mark.parametrize("text", ["6M", "6 M", "1d 6M", "6m 3d", "1y 6m"])
 def test_a_duration_that_may_mean_months_is_refused(text):
     """The error has an example."""
     with pytest.raises(InvalidInput, match="180d or 6min"):
