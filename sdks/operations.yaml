@@ -3,7 +3,7 @@
 - do: Register a task
   python: [task, Task]
   rust: [Tasks::new, Tasks::task, Tasks::run, Tasks::manifest]
-  go: [New, Tasks.Task, Tasks.Run, Typed, TypedWithDefaults, Returning]
+  go: [New, Tasks.Task, Tasks.Run, Typed, TypedWithDefaults, Returning, TypedAction, Action]
 - do: Resume after a deferral
   python: [Task.resume]
   rust: [Tasks::resume]
@@ -71,11 +71,11 @@
 - do: Pull an XCom
   python: [XComs.pull]
   rust: [Context::xcom, XCom::get, XCom::key, XCom::map_index, XCom::run, XCom::include_prior_dates]
-  go: [Pull, RawValue]
+  go: [Pull, RawValue, Opaque]
 - do: Pull the XComs of all mapped instances
   python: [XComs.pull_all]
   rust: [XCom::all]
-  go: [PullAll]
+  go: [PullAll, PullAllFrom]
 - do: Push an XCom
   python: [XComs.push, XComs.push_result]
   rust: [Context::push]
@@ -186,7 +186,7 @@
   go: [Context, Tasks.GracePeriod]
 - do: Write dates, decimals and UUIDs
   python: [XComs.push]
-  rust: [DateTime, Date, TimeDelta, Decimal, Uuid]
+  rust: [DateTime, ZonedDateTime, Date, TimeDelta, Decimal, Uuid]
   go: [DateTime, Date, TimeDelta, Decimal, UUID]
 - do: Unit-test a task
   python: [TestContext]

@@ -36,6 +36,16 @@ func Returning[R any](function func(*Context) (R, error)) Function {
 	}
 }
 
+// Action adapts a function without arguments that returns only an error. The task stores no result.
+func Action(function func(*Context) error) Function {
+	return Returning(func(ctx *Context) (any, error) { return nil, function(ctx) })
+}
+
+// TypedAction is like [Typed], for a function that returns only an error.
+func TypedAction[A any](function func(*Context, A) error) Function {
+	return Typed(func(ctx *Context, arguments A) (any, error) { return nil, function(ctx, arguments) })
+}
+
 func adaptFunction[A, R any](function func(*Context, A) (R, error), defaults A, set binder) Function {
 	return func(ctx *Context) (any, error) {
 		arguments := defaults

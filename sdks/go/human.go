@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"airflowhandoff/internal/codec"
 	"airflowhandoff/messages"
 )
 
@@ -13,6 +14,7 @@ type Question struct {
 	Body     string   // Markdown
 	Options  []string // defaults to OK
 	Defaults []string // chosen on timeout; without them, a timeout fails the task
+	Multiple bool     // whether the user can choose more than one option
 	Timeout  time.Duration
 	Params   map[string]any // form fields by name: an initial value, or a [Field]
 
@@ -30,6 +32,8 @@ type Answer struct {
 	Options  []string
 	Params   map[string]any // the form's values; [Answer.Field] decodes one
 	By       string         // the name of the user who answered
+	ByID     string         // the ID of that user
+	At       time.Time      // when the answer was given
 	TimedOut bool
 }
 
@@ -90,6 +94,9 @@ func (c *Context) askQuestion(question Question, isOnlyQuestion bool) (Answer, e
 	detail := messages.CreateHITLDetailPayload{TIID: c.id, Subject: question.Subject, Body: question.Body,
 		Options: question.Options, Defaults: question.Defaults, Params: form.fields,
 		AssignedUsers: append([]messages.HITLUser{}, question.AssignedUsers...)}
+	if question.Multiple {
+		detail.Multiple = new(true)
+	}
 	if _, err := Send(c, detail); err != nil {
 		return Answer{}, err
 	}
@@ -114,6 +121,12 @@ func parseAnswer(question Question, form form, event map[string]any) (Answer, er
 	answer := Answer{Params: values, TimedOut: event["timedout"] == true}
 	user, _ := event["responded_by_user"].(map[string]any)
 	answer.By, _ = user["name"].(string)
+	answer.ByID, _ = user["id"].(string)
+	if at := event["responded_at"]; at != nil {
+		if err := convert(at, &answer.At, codec.Exact); err != nil {
+			return Answer{}, fmt.Errorf("cannot read the time of the answer: %w", err)
+		}
+	}
 	answer.Options = listChosenOptions(event)
 	Logger(sdkLogger).Info("Received an answer.", "subject", question.Subject, "options", answer.Options, "user", answer.By)
 	return answer, nil

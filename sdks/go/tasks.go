@@ -26,6 +26,7 @@ const OldestSchemaVersion = messages.OldestSchemaVersion
 const declaredSchema = "2026-10-30"
 
 // Function implements a task. Create one with [Typed], or with [Returning] if the task has no arguments.
+// [TypedAction] and [Action] take a function that returns only an error.
 // A result other than nil is stored as the task's XCom.
 type Function func(*Context) (any, error)
 

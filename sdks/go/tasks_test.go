@@ -337,3 +337,41 @@ func TestPullReadsASliceOfResults(t *testing.T) {
 	expect(t, raw.Decode(&got, codec.Exact), nil)
 	expect(t, got, []int{4, 9})
 }
+
+func TestAQuestionCanHaveSeveralChoices(t *testing.T) {
+	ctx := newContext(NewTestContext(TestInputs{}), &client{}, object{})
+	requests := record(ctx)
+	_, _ = ctx.AskHuman(Question{Subject: "Where?", Options: []string{"eu", "us"}, Multiple: true})
+	expect(t, (*requests)[0]["multiple"], true)
+}
+
+func TestAnAnswerHasItsUserAndTime(t *testing.T) {
+	at := time.Unix(1_800_000_000, 0).UTC()
+	stored, _ := codec.Normalize(DateTime{Time: at})
+	event := object{"responded_by_user": object{"id": "7", "name": "ada"}, "responded_at": stored}
+	answer, err := parseAnswer(Question{}, form{}, event)
+	expect(t, []any{answer.ByID, answer.By, answer.At.Equal(at), err}, []any{"7", "ada", true, nil})
+}
+
+func TestXComsOfAnotherRun(t *testing.T) {
+	ctx := NewTestContext(TestInputs{})
+	requests := record(ctx)
+	query := XComQuery{DagID: "sales", RunID: "monday", IncludePriorDates: true}
+	_, _, _ = Pull[int](ctx, "total", query)
+	_, _ = PullAllFrom[int](ctx, "total", query)
+	expect(t, len(*requests), 2)
+	for _, request := range *requests {
+		expect(t, []any{request["dag_id"], request["run_id"], request["include_prior_dates"]}, []any{"sales", "monday", true})
+	}
+}
+
+func TestAFunctionCanReturnOnlyAnError(t *testing.T) {
+	failure := errors.New("the ledger is closed")
+	for _, function := range []Function{
+		Action(func(*Context) error { return failure }),
+		TypedAction(func(*Context, struct{}) error { return failure }),
+	} {
+		result, err := function(NewTestContext(TestInputs{}))
+		expect(t, []any{result, err}, []any{nil, failure})
+	}
+}

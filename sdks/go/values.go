@@ -2,8 +2,8 @@ package airflowhandoff
 
 import "airflowhandoff/internal/codec"
 
-// DateTime is struct{ time.Time }, and has the methods of [time.Time]. It arrives in Python as a datetime in UTC,
-// with microsecond precision. A plain time.Time arrives as an RFC 3339 string.
+// DateTime is struct{ time.Time }, and has the methods of [time.Time]. It arrives in Python as a datetime with its
+// zone, and with microsecond precision. A plain time.Time arrives as an RFC 3339 string.
 type DateTime = codec.DateTime
 
 // Date is struct{ time.Time }, and has the methods of [time.Time]. It arrives in Python as a date.
@@ -19,6 +19,10 @@ type Decimal = codec.Decimal
 
 // UUID is a string that arrives in Python as a UUID.
 type UUID = codec.UUID
+
+// Opaque is what an interface gets for an object that only a Python task can read, such as a DataFrame. A program can
+// ignore it or pass it on. Reading it into any other type is an error.
+type Opaque = codec.Opaque
 
 // RawValue is a value exactly as Airflow stores it. Read one with [Pull] or as an argument, and return it to pass a
 // Python object on with its class.

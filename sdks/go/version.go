@@ -1,4 +1,4 @@
 package airflowhandoff
 
 // Version is the release of this SDK.
-const Version = "0.6.0"
+const Version = "0.7.0"

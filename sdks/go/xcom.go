@@ -2,6 +2,7 @@ package airflowhandoff
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"reflect"
 	"strings"
@@ -16,9 +17,13 @@ const returnValueKey = "return_value"
 type XComQuery struct {
 	Key      string // defaults to return_value
 	MapIndex *int64 // selects an instance of a mapped task
+	DagID    string // defaults to this Dag
+	RunID    string // defaults to this run
+
+	IncludePriorDates bool // also searches earlier runs, latest first
 }
 
-// Pull returns an XCom of a task in this Dag run as a T. found is false if the XCom does not exist.
+// Pull returns an XCom of a task as a T. found is false if the XCom does not exist.
 //
 // For a mapped task, use [PullAll]. Pull returns a list only if several instances have a result.
 func Pull[T any](ctx *Context, taskID string, query XComQuery) (value T, found bool, err error) {
@@ -38,8 +43,16 @@ func Pull[T any](ctx *Context, taskID string, query XComQuery) (value T, found b
 // PullAll returns the XComs of all instances of a mapped task in this Dag run, ordered by map index. The result is
 // a list even if there is one XCom or none. An empty key selects the return values.
 func PullAll[T any](ctx *Context, taskID, key string) ([]T, error) {
-	key = cmp.Or(key, returnValueKey)
-	raw, err := ctx.pullAll(taskID, key)
+	return PullAllFrom[T](ctx, taskID, XComQuery{Key: key})
+}
+
+// PullAllFrom is like [PullAll], but can also read another run. The query must not have a MapIndex.
+func PullAllFrom[T any](ctx *Context, taskID string, query XComQuery) ([]T, error) {
+	if query.MapIndex != nil {
+		return nil, errors.New("PullAllFrom reads all instances; to read one by its MapIndex, use Pull")
+	}
+	key := cmp.Or(query.Key, returnValueKey)
+	raw, err := ctx.pullAll(taskID, query)
 	if err != nil {
 		return nil, err
 	}
@@ -50,8 +63,9 @@ func PullAll[T any](ctx *Context, taskID, key string) ([]T, error) {
 	return values, nil
 }
 
-func (c *Context) pullAll(taskID, key string) (codec.Raw, error) {
-	reply, err := c.send(messages.GetXComSequenceSlice{Key: key, DagID: c.DagID, RunID: c.RunID, TaskID: taskID})
+func (c *Context) pullAll(taskID string, query XComQuery) (codec.Raw, error) {
+	reply, err := c.send(messages.GetXComSequenceSlice{DagID: cmp.Or(query.DagID, c.DagID), RunID: cmp.Or(query.RunID, c.RunID),
+		TaskID: taskID, Key: cmp.Or(query.Key, returnValueKey), IncludePriorDates: query.IncludePriorDates})
 	return reply["root"], err
 }
 
@@ -62,8 +76,9 @@ func fitsOneItem(raw codec.Raw, into any) bool {
 }
 
 func (c *Context) pull(taskID string, query XComQuery) (codec.Raw, error) {
-	reply, err := c.send(messages.GetXCom{DagID: c.DagID, RunID: c.RunID, TaskID: taskID,
-		Key: cmp.Or(query.Key, returnValueKey), MapIndex: query.MapIndex})
+	reply, err := c.send(messages.GetXCom{DagID: cmp.Or(query.DagID, c.DagID), RunID: cmp.Or(query.RunID, c.RunID),
+		TaskID: taskID, Key: cmp.Or(query.Key, returnValueKey), MapIndex: query.MapIndex,
+		IncludePriorDates: query.IncludePriorDates})
 	if reply.text("type") == "XComSequenceSliceResult" { // Airflow 3.5's reply for a mapped task
 		return reply["root"], err
 	}
@@ -73,7 +88,7 @@ func (c *Context) pull(taskID string, query XComQuery) (codec.Raw, error) {
 // pullResult returns a task's return value, or the list of all return values for a mapped task of a native Dag.
 func (c *Context) pullResult(taskID string) (codec.Raw, error) {
 	if task := c.dag.findTask(taskID); task != nil && task.expanded != nil {
-		return c.pullAll(taskID, returnValueKey)
+		return c.pullAll(taskID, XComQuery{})
 	}
 	return c.pull(taskID, XComQuery{})
 }

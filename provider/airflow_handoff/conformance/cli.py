@@ -26,7 +26,7 @@ def conformance() -> None:
     \b
     Examples:
       handoff conformance run -- ./target
-      handoff conformance run --manifest capabilities.yaml --write-evidence -- ./target
+      handoff conformance run --manifest capabilities.yaml --bundle target --write-evidence -- ./target
       handoff conformance explain xcom/text
     """
 

@@ -49,7 +49,7 @@ TASKS: Mapping[str, str] = {
     "sleep": "Reads the variable `ready`, and then sleeps for 60 seconds.",
     "arguments": "Takes the arguments `name` (string), `count` (integer) and `ratio` (number, default 0.5), and returns [name, count, ratio].",
     "clean_up": "Reads the variable `ready` and waits for cancellation. Then it logs `cleaned up` at info and returns `partial`.",
-    "typed_values": "Reads the XCom of the task `upstream` into a record and returns the record, with Python's types in Airflow's serialized form. Its fields are optional: `datetime` (returned in UTC), `date`, `timedelta`, `decimal`, `uuid`, `integers` (list of signed 64-bit integers), `unsigned` (64 bits), `string`, and `order`, a record of `amount` (integer), `price` (decimal) and `due` (date).",
+    "typed_values": "Reads the XCom of the task `upstream` into a record and returns the record, with Python's types in Airflow's serialized form. Its fields are optional: `datetime` (returned in its zone, or in UTC), `date`, `timedelta`, `decimal`, `uuid`, `integers` (list of signed 64-bit integers), `unsigned` (64 bits), `string`, and `order`, a record of `amount` (integer), `price` (decimal) and `due` (date).",
     probe.PROBE_TASK: probe.DESCRIPTION,
 }
 #: The two Dags of a target whose SDK supports native Dags.

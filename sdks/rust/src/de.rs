@@ -7,7 +7,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, DeserializeOwned, DeserializeSeed, Deserializer, IntoDeserializer, Visitor};
 use serde::forward_to_deserialize_any;
 
-use crate::envelope::{DIGITS, Envelope, Target, split_duration};
+use crate::envelope::{DIGITS, Envelope, Target, ZONED, split_duration};
 use crate::error::Error;
 use crate::msgpack::{Failure, Reader, Result, Token, deeper, extension, utf8};
 use crate::value::{UNTYPED, Value};
@@ -214,6 +214,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'_> {
             (UNTYPED, Mode::Typed) => {
                 Decoder::new(self.reader.skip()?, Mode::Verbatim).deserialize_any(visitor)
             }
+            (ZONED, _) => self.resynchronized(|decoder| decoder.read(Target::Zoned, visitor)),
             (DIGITS, _) => self.deserialize_str(visitor),
             _ => visitor.visit_newtype_struct(self),
         }

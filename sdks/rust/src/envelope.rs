@@ -2,12 +2,21 @@
 
 use rmp::Marker;
 
-use crate::msgpack::{Failure, Reader, Result};
-use crate::revive;
+use crate::msgpack::{Failure, Reader, Result, Token};
 use crate::value::Value;
+use crate::{revive, zone};
 
 /// The newtype name with which [`Decimal`](crate::python::Decimal) asks for the stored digits.
 pub(crate) const DIGITS: &str = "$airflow_handoff_sdk::Digits";
+
+/// The newtype name with which [`ZonedDateTime`](crate::python::ZonedDateTime) asks for the stored zone.
+pub(crate) const ZONED: &str = "$airflow_handoff_sdk::Zoned";
+/// Airflow's serializers store the classes of these packages in a form that only they can read.
+const OPAQUE_PREFIXES: [&str; 5] = ["deltalake.", "kubernetes.", "numpy.", "pandas.", "pyiceberg."];
+/// The data of these classes is their value.
+pub(crate) const NUMPY_SCALARS: [&str; 4] = ["numpy.bool", "numpy.float", "numpy.int", "numpy.uint"];
+/// So is that of these, apart from their type. A time zone has its name, or its offset in seconds.
+const PLAIN_PREFIXES: [&str; 6] = ["datetime.", "decimal.", "pendulum.", "uuid.", "zoneinfo.", "builtins."];
 
 /// The kind of Rust type that a value is read into.
 #[derive(Clone, Copy, PartialEq)]
@@ -18,6 +27,8 @@ pub(crate) enum Target {
     Float32,
     Float,
     Duration,
+    /// A time, followed by the name of its zone.
+    Zoned,
     /// A struct that declares the envelope's fields in order to unpack it itself.
     Envelope,
 }
@@ -60,8 +71,12 @@ impl<'a> Envelope<'a> {
     /// Converts the data for the target type. Returns `None` if the data can be read as it is.
     pub(crate) fn convert(&self, target: Target) -> Result<Option<Value>> {
         let convert: fn(&Value) -> Option<Value> = match (self.class, target) {
+            ("datetime.datetime" | "pendulum.datetime.DateTime", Target::Zoned) => |data| {
+                let name = zone::find_stored(data).and_then(Value::as_str).map_or(Value::Nil, Value::from);
+                Some(Value::Array(vec![zone::format_stored(data)?.into(), name]))
+            },
             ("datetime.datetime" | "pendulum.datetime.DateTime", _) => {
-                |data| revive::timestamp(data.get("timestamp")?)
+                |data| zone::format_stored(data).map(Value::from)
             }
             ("datetime.timedelta", Target::Duration) => split_duration,
             ("decimal.Decimal", Target::String) => |data| Some(digits(data).into()),
@@ -71,11 +86,28 @@ impl<'a> Envelope<'a> {
                 integer.or_else(|_| text.parse().map(Value::Float)).ok()
             },
             ("decimal.Decimal", Target::Any) => |data| Some(exact_number(data).unwrap_or(data.clone())),
+            _ if self.is_opaque() => {
+                return Err(Failure::new(format_args!(
+                    "a program can only pass on a {}, as a Value; convert it to JSON types in the task that \
+                     returns it",
+                    self.class
+                )));
+            }
             _ => return Ok(None),
         };
         let data = { self.data }.value(0)?;
         let invalid = || Failure::new(format_args!("this type cannot hold the {} {data}", self.class));
         convert(&data).map(Some).ok_or_else(invalid)
+    }
+
+    /// Returns whether the data is neither the object's value, nor the fields or items of a model.
+    fn is_opaque(&self) -> bool {
+        let has_prefix = |prefixes: &[&str]| prefixes.iter().any(|prefix| self.class.starts_with(prefix));
+        if has_prefix(&NUMPY_SCALARS) || has_prefix(&PLAIN_PREFIXES) {
+            return false;
+        }
+        let is_collection = matches!({ self.data }.token(), Ok(Token::Map(_) | Token::Array(_)));
+        has_prefix(&OPAQUE_PREFIXES) || !is_collection
     }
 }
 

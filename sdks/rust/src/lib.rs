@@ -57,6 +57,7 @@ pub mod testing;
 mod time;
 pub mod value;
 mod when;
+mod zone;
 
 pub use approval::{ApprovalPolicy, EscalationStep, Notifier};
 pub use assets::{AssetEvents, AssetRef, AssetStore, Emission};

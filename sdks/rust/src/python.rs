@@ -23,9 +23,20 @@
 pub use chrono;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
-/// A `datetime` in UTC, with microsecond precision.
+use crate::value::Value;
+
+/// A `datetime` in UTC, with microsecond precision. For the day that a Python task sees, use [`ZonedDateTime`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DateTime(pub chrono::DateTime<chrono::Utc>);
+
+/// A `datetime` in its time zone, with microsecond precision.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct ZonedDateTime {
+    /// The day and time that a Python task sees. It is in UTC if the system lacks the zone's rules.
+    pub time: chrono::DateTime<chrono::FixedOffset>,
+    /// A name such as `Europe/Berlin`, or `None` if only the offset is known.
+    pub zone: Option<String>,
+}
 
 /// A `date`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -56,14 +67,40 @@ fn build_object<T>(class: &'static str, version: u8, data: T) -> Object<T> {
 
 impl Serialize for DateTime {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        ZonedDateTime { time: self.0.into(), zone: None }.serialize(serializer)
+    }
+}
+
+impl Serialize for ZonedDateTime {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         #[derive(Serialize)]
         struct Data<T> {
             timestamp: f64,
             tz: T,
         }
-        let tz = build_object("builtins.tuple", 1, ("UTC", "pendulum.tz.timezone.FixedTimezone", 1, true));
-        let data = Data { timestamp: self.0.timestamp_micros() as f64 / 1e6, tz };
+        const FIXED: &str = "pendulum.tz.timezone.FixedTimezone";
+        let (zone, class) = match (self.zone.as_deref(), self.time.offset().local_minus_utc()) {
+            (None, 0) | (Some("UTC"), _) => (Value::from("UTC"), FIXED),
+            (None, offset) => (Value::Int(offset.into()), FIXED),
+            (Some(name), _) => (Value::from(name), "zoneinfo.ZoneInfo"),
+        };
+        let tz = build_object("builtins.tuple", 1, (zone, class, 1, true));
+        let data = Data { timestamp: self.time.timestamp_micros() as f64 / 1e6, tz };
         build_object("datetime.datetime", 2, data).serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for ZonedDateTime {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let value =
+            deserializer.deserialize_newtype_struct(crate::envelope::ZONED, crate::value::AnyValue)?;
+        let (text, zone) = match &value {
+            Value::Array(parts) => (parts.first(), parts.get(1).and_then(Value::as_str)),
+            text => (Some(text), None),
+        };
+        let time = text.and_then(Value::as_str).and_then(|text| text.parse().ok());
+        let time = time.ok_or_else(|| de::Error::custom("expected a timestamp with a time zone"))?;
+        Ok(ZonedDateTime { time, zone: zone.map(str::to_owned) })
     }
 }
 

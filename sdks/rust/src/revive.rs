@@ -2,15 +2,16 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crate::time;
+use crate::envelope::NUMPY_SCALARS;
 use crate::value::Value;
+use crate::{time, zone};
 
 impl Value {
-    /// Decodes the datetimes, tuples and sets that Airflow serialized, at any depth.
+    /// Decodes the times in UTC, NumPy scalars, tuples and sets that Airflow serialized, at any depth.
     ///
-    /// A datetime becomes a [`Value::Moment`], and tuples and sets become lists. Other classes stay in their
-    /// serialized form, so that they can be passed on unchanged; [`into_type`](Value::into_type) decodes
-    /// them. XComs and task arguments are already revived.
+    /// Such a time becomes a [`Value::Moment`], and tuples and sets become lists. Other classes, and times in
+    /// other zones, stay in their serialized form, so that they can be passed on unchanged;
+    /// [`into_type`](Value::into_type) decodes them. XComs and task arguments are already revived.
     pub fn revived(self) -> Value {
         match self {
             Value::Array(items) => Value::Array(items.into_iter().map(Value::revived).collect()),
@@ -23,12 +24,12 @@ impl Value {
         }
     }
 
-    /// Returns the time of a [`Value::Moment`] or of an RFC 3339 string.
+    /// Returns the time of a [`Value::Moment`], a `datetime` in any zone or an RFC 3339 string.
     pub fn as_moment(&self) -> Option<SystemTime> {
         let (seconds, nanos) = match self {
             Value::Moment { seconds, nanos } => (*seconds, *nanos),
             Value::Str(text) => time::parse(text)?,
-            _ => return None,
+            _ => return timestamp(self.get("__data__")?.get("timestamp")?)?.as_moment(),
         };
         let whole = Duration::from_secs(seconds.unsigned_abs());
         let start = if seconds < 0 { UNIX_EPOCH.checked_sub(whole) } else { UNIX_EPOCH.checked_add(whole) };
@@ -40,11 +41,18 @@ fn known(value: Value) -> Value {
     let data = value.get("__data__");
     let restored = match value.get("__classname__").and_then(Value::as_str) {
         Some("datetime.datetime" | "pendulum.datetime.DateTime") => {
-            data.and_then(|data| timestamp(data.get("timestamp")?))
+            data.and_then(|data| match timestamp(data.get("timestamp")?)? {
+                moment @ Value::Moment { seconds, .. } if zone::is_utc(data, seconds) => Some(moment),
+                _ => None,
+            })
         }
-        Some("builtins.tuple" | "builtins.set" | "builtins.frozenset") => {
-            data.filter(|data| data.as_array().is_some()).map(|data| data.clone().revived())
-        }
+        Some(class) if NUMPY_SCALARS.iter().any(|prefix| class.starts_with(prefix)) => data.cloned(),
+        Some(
+            "builtins.tuple"
+            | "builtins.set"
+            | "builtins.frozenset"
+            | "airflow.sdk.execution_time.lazy_sequence.LazyXComSequence",
+        ) => data.filter(|data| data.as_array().is_some()).map(|data| data.clone().revived()),
         _ => None,
     };
     restored.unwrap_or(value)

@@ -15,6 +15,7 @@ from typing import Any
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
+import numpy
 import pendulum
 import pydantic
 import yaml
@@ -48,6 +49,7 @@ VALID: dict[str, tuple[Any, ...]] = {
     "set": ("integers", {7}, [7]),
     "string-enum": ("string", Region.EU, "eu"),
     "integer-enum": ("unsigned", Priority.HIGH, 3),
+    "numpy-integer": ("unsigned", numpy.uint8(7), 7),
     "dataclass": ("order", Order(**ORDER), ORDER),
     "pydantic-model": ("order", Model(**ORDER), ORDER),
     "signed-integers": ("integers", [-(2**63), 2**53 + 1, 2**63 - 1]),
@@ -61,6 +63,7 @@ INVALID = {
     "null-for-integer": ("amount", None),
     "fraction-for-integer": ("amount", Decimal("1.5")),
     "datetime-for-date": ("due", NOON),
+    "opaque-for-integer": ("amount", numpy.complex64(420)),
     "words-for-decimal": ("price", "about forty"),
 }
 
@@ -104,6 +107,9 @@ def cases() -> dict[Path, str]:
     texts = {}
     for name, (field, *values) in VALID.items():
         result = json.loads(json.dumps(serialized({field: values[-1]})), object_hook=_accept_decimal_strings)
+        if name == "datetime-with-zone":  # A type for instants may return it in UTC.
+            data = result[field]["__data__"]
+            data["tz"] = {"$in": [data["tz"], serialized(values[0])["__data__"]["tz"]]}
         texts[name] = _case(
             f"A value from Python ({name.replace('-', ' ')}) is read into a typed field and returned intact.",
             serialized({field: values[0]}),

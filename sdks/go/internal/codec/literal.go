@@ -114,7 +114,7 @@ func formatObject(plain map[string]any) (text, format string) {
 	raw, _ := Append(nil, plain)
 	switch value, _ := decodeAs[any](raw); value := value.(type) {
 	case DateTime:
-		return value.Format(time.RFC3339Nano), "date-time"
+		return value.UTC().Format(time.RFC3339Nano), "date-time"
 	case Date:
 		return value.String(), "date"
 	case TimeDelta:

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	_ "time/tzdata" // a worker's image may lack the zones
 
 	"github.com/tinylib/msgp/msgp"
 )
@@ -21,7 +22,16 @@ type (
 	TimeDelta struct{ time.Duration }
 	Decimal   string
 	UUID      string
+	Opaque    struct{ stored envelope }
 )
+
+// Airflow's serializers store the classes of these packages in a form that only they can read.
+var opaquePrefixes = []string{"deltalake.", "kubernetes.", "numpy.", "pandas.", "pyiceberg."}
+
+// The data of these classes is their value. That of a time zone is its name, or its offset in seconds.
+var plainPrefixes = []string{"numpy.bool", "numpy.float", "numpy.int", "numpy.uint", "pendulum.tz.", "zoneinfo."}
+
+const fixedZoneClass = "pendulum.tz.timezone.FixedTimezone"
 
 // envelope is how Airflow serializes a Python object that is not a JSON type.
 type envelope struct {
@@ -32,10 +42,50 @@ type envelope struct {
 
 type pythonValue interface{ envelope() (envelope, error) }
 
-var utc = envelope{"builtins.tuple", 1, []any{"UTC", "pendulum.tz.timezone.FixedTimezone", 1, true}}
-
 func (t DateTime) envelope() (envelope, error) {
-	return envelope{"datetime.datetime", 2, map[string]any{"timestamp": float64(t.UnixMicro()) / 1e6, "tz": utc}}, nil
+	zone := envelope{"builtins.tuple", 1, append(describeZone(t.Time), 1, true)}
+	return envelope{"datetime.datetime", 2, map[string]any{"timestamp": float64(t.UnixMicro()) / 1e6, "tz": zone}}, nil
+}
+
+// describeZone returns the name or the offset of a time's zone, and its Python class.
+func describeZone(t time.Time) []any {
+	name := t.Location().String()
+	_, offset := t.Zone()
+	if location, err := time.LoadLocation(name); err == nil && location != time.UTC && location != time.Local {
+		if _, namedOffset := t.In(location).Zone(); namedOffset == offset {
+			return []any{name, "zoneinfo.ZoneInfo"}
+		}
+	}
+	if offset == 0 {
+		return []any{"UTC", fixedZoneClass}
+	}
+	return []any{offset, fixedZoneClass}
+}
+
+// readZone returns the location of a stored datetime. Like a Python task, it reads a naive one as local time.
+func readZone(stored Raw) (*time.Location, error) {
+	zone, err := decodeAs[any](stored)
+	if parts, isList := zone.([]any); isList && len(parts) > 0 {
+		zone = parts[0]
+	}
+	switch zone := zone.(type) {
+	case string:
+		return time.LoadLocation(zone)
+	case int64:
+		return time.FixedZone("", int(zone)), nil
+	}
+	return time.Local, err
+}
+
+func (o Opaque) envelope() (envelope, error) { return o.stored, nil }
+
+// Class returns the name of the Python class.
+func (o Opaque) Class() string                { return o.stored.Class }
+func (o Opaque) String() string               { return "<opaque " + o.Class() + ">" }
+func (o Opaque) MarshalJSON() ([]byte, error) { return nil, o.refuse() }
+
+func (o Opaque) refuse() error {
+	return fmt.Errorf("a program can only pass on a %s; convert it to JSON types in the task that returns it", o.Class())
 }
 
 func (d Date) envelope() (envelope, error) { return envelope{"datetime.date", 2, d.String()}, nil }
@@ -121,9 +171,10 @@ func encodeObject(out []byte, value pythonValue, depth int) ([]byte, error) {
 
 // object is an envelope whose data is still encoded.
 type object struct {
-	class string
-	data  Raw
-	rest  []byte // the bytes after the envelope
+	class   string
+	version int
+	data    Raw
+	rest    []byte // the bytes after the envelope
 }
 
 // readObject returns the envelope at the start of data, or nil. PostgreSQL reorders the keys of an envelope.
@@ -143,7 +194,8 @@ func readObject(data []byte) *object {
 	if err != nil || class == "" || fields["__data__"] == nil {
 		return nil
 	}
-	return &object{class, fields["__data__"], rest}
+	version, _, _ := msgp.ReadIntBytes(fields["__version__"])
+	return &object{class, version, fields["__data__"], rest}
 }
 
 // readsEnvelope reports whether a struct declares the envelope's fields in order to unpack it itself.
@@ -156,13 +208,20 @@ func decodeAs[T any](raw Raw) (value T, err error) {
 	return value, err
 }
 
-// scalar returns the object as its Go equivalent, or nil for collections and other classes.
+// scalar returns the object as its Go equivalent, or nil if its data can be read as it is.
 func (o *object) scalar() (any, error) {
 	switch o.class {
 	case "datetime.datetime", "pendulum.datetime.DateTime":
 		fields, _, _ := Split(o.data)
 		seconds, err := decodeAs[float64](fields["timestamp"])
-		return DateTime{time.UnixMicro(toMicroseconds(seconds)).UTC()}, err
+		if err != nil {
+			return DateTime{}, err
+		}
+		zone, err := readZone(fields["tz"])
+		if err != nil {
+			return DateTime{}, err
+		}
+		return DateTime{time.UnixMicro(toMicroseconds(seconds)).In(zone)}, nil
 	case "datetime.date", "pendulum.date.Date":
 		return decodeAs[Date](o.data)
 	case "datetime.timedelta":
@@ -172,7 +231,20 @@ func (o *object) scalar() (any, error) {
 	case "uuid.UUID":
 		return decodeAs[UUID](o.data)
 	}
+	if o.isOpaque() {
+		return Opaque{envelope{o.class, o.version, o.data}}, nil
+	}
 	return nil, nil
+}
+
+// isOpaque reports whether the data of an object is neither its value, nor the fields or items of a model.
+func (o *object) isOpaque() bool {
+	hasPrefix := func(prefix string) bool { return strings.HasPrefix(o.class, prefix) }
+	if slices.ContainsFunc(plainPrefixes, hasPrefix) {
+		return false
+	}
+	kind := msgp.NextType(o.data)
+	return slices.ContainsFunc(opaquePrefixes, hasPrefix) || kind != msgp.MapType && kind != msgp.ArrayType
 }
 
 func (d *decoder) anyObject(o *object, depth int) (any, error) {
@@ -204,6 +276,8 @@ func (d *decoder) object(o *object, v reflect.Value, info *typeInfo, depth int) 
 // dataFor returns the object's data in the form that the type of v expects.
 func (o *object) dataFor(scalar any, v reflect.Value) ([]byte, error) {
 	switch value := scalar.(type) {
+	case Opaque:
+		return nil, value.refuse()
 	case DateTime:
 		return encodeText(nil, value)
 	case TimeDelta:

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from airflow_handoff_sdk.tasks import Task as Task
     from airflow_handoff_sdk.testing import TestContext as TestContext
 
-__version__ = "0.6.0"
+__version__ = "0.7.0"
 
 _MODULES = {
     "approvals": ("approval",),

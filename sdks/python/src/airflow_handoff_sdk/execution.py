@@ -63,7 +63,7 @@ def run_task(
 def _run_function(context: Context, task: Task) -> Any:
     """Return the function's result, or raise the exception that decides the task's state."""
     try:
-        result = _call_function(context, task)
+        result = await_result(_call_function(context, task))
     except BaseException as error:
         member = _unwrap_group(error)
         if isinstance(member, (Suspend, Skip)):  # A deferred or rescheduled task continues without answers.
@@ -73,6 +73,15 @@ def _run_function(context: Context, task: Task) -> Any:
         raise member from member.__cause__
     context.replay.check_complete()
     return result
+
+
+def await_result(value: Any) -> Any:
+    """Return what a function has returned, or the result of that if the function is ``async``."""
+    if type(value).__name__ != "coroutine":
+        return value
+    import asyncio  # It is slow to import.
+
+    return asyncio.run(value)
 
 
 def _unwrap_group(error: BaseException) -> BaseException:

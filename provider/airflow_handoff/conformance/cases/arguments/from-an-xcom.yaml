@@ -11,6 +11,10 @@ start:
   - name: count
     kind: literal
     value: 3
+  - name: ratio
+    kind: literal
+    value: 0.5
+    from_default: true
 has:
   xcoms:
     upstream:

@@ -8,6 +8,7 @@ start:
   arg_bindings:
   - {name: name, kind: xcom, task_id: upstream}
   - {name: count, kind: literal, value: 3}
+  - {name: ratio, kind: literal, value: 0.5, from_default: true}
 has:
   xcoms:
     upstream: {return_value: Grace}

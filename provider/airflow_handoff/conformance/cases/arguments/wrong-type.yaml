@@ -12,6 +12,10 @@ start:
   - name: count
     kind: literal
     value: three
+  - name: ratio
+    kind: literal
+    value: 0.5
+    from_default: true
 expect:
   end:
     type: TaskState

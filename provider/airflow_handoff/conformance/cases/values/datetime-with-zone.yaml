@@ -29,6 +29,10 @@ expect:
           __data__:
             timestamp: 1800014400.123456
             tz:
-              __classname__: builtins.tuple
-              __version__: 1
-              __data__: [UTC, pendulum.tz.timezone.FixedTimezone, 1, true]
+              $in:
+              - __classname__: builtins.tuple
+                __version__: 1
+                __data__: [UTC, pendulum.tz.timezone.FixedTimezone, 1, true]
+              - __classname__: builtins.tuple
+                __version__: 1
+                __data__: [Asia/Kathmandu, zoneinfo.ZoneInfo, 1, true]
