@@ -78,8 +78,9 @@ def test_java_guide(tmp_path: Path) -> None:
     assert run(launch.command, tmp_path) == "numbers.double: [2, 4, 6]\n"
 
 
-def test_typescript_guide(tmp_path: Path) -> None:
-    """It installs the beta release of Airflow's SDK, from the end of the page."""
+@pytest.mark.parametrize("release", [0, pytest.param(1, marks=pytest.mark.full)], ids=["1.0.0", "beta"])
+def test_typescript_guide(tmp_path: Path, release: int) -> None:
+    """It installs Airflow's SDK from npm. The end of the page has the beta, for Airflow 3.3."""
     page = "language-sdks/sdk-typescript.md"
     tools, dags = tmp_path / "bin", tmp_path / "dags"
     tools.mkdir()
@@ -89,9 +90,11 @@ def test_typescript_guide(tmp_path: Path) -> None:
         script = NODE.parents[1] / "lib" / "node_modules" / "npm" / "bin" / f"{name}-cli.js"
         (tools / name).write_text(f'#!/bin/sh\nexec "{NODE}" "{script}" "$@"\n')
         (tools / name).chmod(0o755)
-    (tmp_path / "main.ts").write_text(blocks(page, "typescript")[1])
+    if release == 0:
+        (tmp_path / "package.json").write_text(blocks(page, "json")[0])
+    (tmp_path / "main.ts").write_text(blocks(page, "typescript")[release])
     (dags / "numbers_dag.py").write_text(blocks("language-sdks/running.md", "python")[0])
-    shell(blocks(page, "shell")[1], tmp_path, tools)
+    shell(blocks(page, "shell")[release], tmp_path, tools)
     config = configparser.ConfigParser()
     config.read_string(blocks(page, "ini")[0].replace("/opt/airflow/node", str(tmp_path / "bundles")))
     settings = {f"AIRFLOW__SDK__{name.upper()}": value for name, value in config["sdk"].items()}

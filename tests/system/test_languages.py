@@ -20,7 +20,7 @@ def program(name: str, *marks: Any, build: Any = None) -> Any:
     "name",
     [
         program("python", STUBS),
-        program("node", STUBS, build=build_node),
+        program("node", pytest.mark.since("3.4"), build=build_node),
         program("java", STUBS, build=build_java),
         program("java_published", STUBS, pytest.mark.full, build=build_published_java),
         program("go_published", STUBS, pytest.mark.full, build=build_published_go),

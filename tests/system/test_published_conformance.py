@@ -1,20 +1,23 @@
-"""The documented conformance results of the published npm SDK are accurate."""
+"""The recorded conformance results of the published npm SDK are accurate."""
 
 from __future__ import annotations
 
 import json
 import os
-import re
 import shutil
+from pathlib import Path
 
 import pytest
 from dev.node import NODE
 
-from airflow_handoff.conformance.session import run_conformance_suite
+from airflow_handoff.conformance.session import run_conformance_suite, write_evidence
 from tests.system.coordinator_settings import CACHE, ROOT, SOURCES
 from tests.system.languages import available, run
 
 pytestmark = pytest.mark.full
+MANIFEST = ROOT / "docs" / "language-sdks" / "airflow-sdks" / "ts.yaml"
+#: Only the SDK's own operators reach these states, so the target cannot test them.
+OPERATOR_STATES = ("awaiting_input", "deferred", "skipped")
 
 
 def build():
@@ -27,27 +30,15 @@ def build():
     run([work / "node_modules" / ".bin" / "airflow-ts-pack", "main.ts", "--outdir", "out"], work, PATH=path)
 
 
-def claims_of(readme):
-    """Return the manifest that the release's own table was made from, as far as the table has it."""
-    claims = {"state": {}, "capability": {}}
-    for section, name, mark in re.findall(
-        r"^\| (state|capability): `([\w-]+)` \| .*? \| (\S+) \|", readme, re.M
-    ):
-        claims[section][name] = {"supported": mark == "\N{CHECK MARK}"}
-    return {"sdk": "ts", "states": claims["state"], "capabilities": claims["capability"]}
-
-
-def test_the_discrepancies_of_the_npm_sdk_are_those_of_the_page():
-    """Each claim that fails is in the table, with its cases, and nothing else is."""
+def test_the_evidence_of_the_npm_sdk_is_current(tmp_path):
+    """``HANDOFF_WRITE_EVIDENCE=1`` records it again."""
     available(build)
-    work = CACHE / "node_conformance"
-    bundle, manifest = work / "out" / "bundle.mjs", work / "claims.json"
-    readme = work / "node_modules" / "apache-airflow-ts-sdk" / "README.md"
-    manifest.write_text(json.dumps(claims_of(readme.read_text(encoding="utf-8"))))
-    report = run_conformance_suite(
-        [str(NODE), str(bundle)], manifest=manifest, bundle=bundle, schema="2026-06-16"
-    )
-    seen = {one.result.case.name for one in report.failures}
-    page = (ROOT / "tests" / "typescript-beta.md").read_text(encoding="utf-8")
-    rows = re.findall(r"^\| `[\w-]+` \|.*\| (.*) \|$", page, re.M)
-    assert seen == {name for row in rows for name in re.findall(r"`([\w/-]+)`", row)}
+    bundle = CACHE / "node_conformance" / "out" / "bundle.min.mjs"
+    report = run_conformance_suite([str(NODE), str(bundle)], manifest=MANIFEST, bundle=bundle)
+    fresh = json.loads(write_evidence(report, Path(shutil.copy(MANIFEST, tmp_path))).read_text())
+    for name in OPERATOR_STATES:
+        del fresh["dimensions"][name]
+    recorded = MANIFEST.with_name("ts.evidence.json")
+    if os.environ.get("HANDOFF_WRITE_EVIDENCE"):
+        recorded.write_text(json.dumps(fresh, indent=2) + "\n")
+    assert fresh["dimensions"] == json.loads(recorded.read_text())["dimensions"]

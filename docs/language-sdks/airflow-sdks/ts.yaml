@@ -1,4 +1,4 @@
-# The claims of Airflow's SDK 1.0.0, transcribed from its published table. Handoff has not verified them.
+# The claims of Airflow's SDK 1.0.0, transcribed from its published table. The evidence is for the npm package.
 sdk: ts
 min_airflow_version: "3.4.0"
 supervisor_schema_version: "2026-10-30"

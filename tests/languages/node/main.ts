@@ -1,20 +1,20 @@
-import { Dag, DagRegistry, serveDags, type TaskHandlerArgs } from "apache-airflow-ts-sdk";
+import { Bundle, TaskHandler, getClient, getContext } from "@apache-airflow/ts-sdk";
 
-async function double({ client }: TaskHandlerArgs) {
-  const numbers = await client.getXCom<number[]>({ key: "return_value", taskId: "numbers" });
+async function double() {
+  const numbers = await getClient().getXCom<number[]>({ key: "return_value", taskId: "numbers" });
   console.log("doubling in node");
   return (numbers ?? []).map((n) => 2 * n);
 }
 
-async function flaky({ ctx }: TaskHandlerArgs) {
-  if (ctx.tryNumber === 1) throw new Error("the first try never works");
-  return ctx.tryNumber;
+async function flaky() {
+  const { tryNumber } = getContext();
+  if (tryNumber === 1) throw new Error("the first try never works");
+  return tryNumber;
 }
 
-const dags = ["language_node", "language_node_hosted"].map((id) => {
-  const dag = new Dag(id);
-  dag.task("double", double);
-  dag.task("flaky", flaky);
-  return dag;
-});
-await serveDags(new DagRegistry(...dags));
+const bundle = new Bundle();
+for (const dagId of ["language_node", "language_node_hosted"]) {
+  bundle.register(new TaskHandler(dagId, "double", double));
+  bundle.register(new TaskHandler(dagId, "flaky", flaky));
+}
+await bundle.serve();
