@@ -72,6 +72,21 @@ def test_the_default_of_a_retry_does_not_overrule_a_user(airflow, tmp_path, opti
     assert (run.state("program"), run.paid) == ("success" if paid else "failed", paid)
 
 
+def test_no_protection_depends_on_the_name_of_the_resume_method(airflow, tmp_path, monkeypatch):
+    """Airflow's own SDKs resume in execute_complete."""
+    renaming = """
+from airflow_handoff_sdk import execution, human, replay
+execution.ASK_METHOD = human.ASK_METHOD = replay.ASK_METHOD = "execute_complete"
+"""
+    monkeypatch.setitem(globals(), "PROGRAM", renaming + PROGRAM)
+    run = start_program(airflow, tmp_path / "program.py", CRASH_ONCE, retries=1, retry_delay=0)
+    run.answer("program", "No")
+    assert airflow.task_instance(run.dag_id, "program").next_method == "execute_complete"
+    airflow.clock.shift(timedelta(hours=2))
+    airflow.advance(run.dag_id)
+    assert (run.state("program"), run.paid) == ("failed", [])
+
+
 def test_an_answer_to_an_earlier_question_does_not_stop_a_default(airflow, tmp_path):
     """Bob repeats what Ada had answered before the crash."""
     statement = f'ask_human("Urgent?", ["Yes", "No"])\n    assert ctx.try_number > 1\n    {PAYMENT}'

@@ -121,9 +121,11 @@ class Requeuer:
         return True
 
     def _may_start_again(self, ti: Any, kwargs: Any, starts_at: datetime, *, is_orphan: bool = False) -> bool:
+        from airflow_handoff._store import programs
         from airflow_handoff.hitl.late_starts import may_start_late
 
-        if not may_start_late(ti.next_method, kwargs, starts_at, INTERVAL, is_orphan=is_orphan):
+        runs_program = functools.partial(programs.runs_program, ti)
+        if not may_start_late(kwargs, starts_at, INTERVAL, runs_program=runs_program, is_orphan=is_orphan):
             return False
         now = utcnow()
         self._first_failures = {

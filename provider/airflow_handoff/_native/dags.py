@@ -127,7 +127,11 @@ def _add_task(
         )
     task.is_setup = source_task.is_setup
     task.is_teardown = source_task.is_teardown
-    task.on_failure_fail_dagrun = source_task.is_teardown and source_task.on_failure_fail_dagrun
+    if source_task.on_failure_fail_dagrun and not source_task.is_teardown:
+        raise ValueError(
+            f"Task {source_task.task_id!r} has on_failure_fail_dagrun, but is not a teardown task"
+        )
+    task.on_failure_fail_dagrun = source_task.on_failure_fail_dagrun
     return task
 
 

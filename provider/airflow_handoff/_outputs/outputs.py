@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from contextlib import nullcontext, suppress
 from typing import TYPE_CHECKING, Any
 
 from airflow.sdk.exceptions import AirflowRuntimeError
 
-from airflow_handoff._schema.keys import DECISION_KEYS, XCom
+from airflow_handoff._schema.keys import DECISION_KEYS, XCom, is_safe_in_url
 from airflow_handoff.compat import comms
 
 if TYPE_CHECKING:
@@ -23,19 +22,12 @@ _MAX_KEYS = 1000
 #: Airflow or Handoff acts on the XComs with these names.
 _RESERVED_NAMES = (XCom.OUTCOME, XCom.SKIPPED, "return_value")
 _RESERVED_PREFIXES = (f"{XCom.OUTCOME}_", "_airflow_", "_link_")
-#: Airflow does not quote a key in its URLs. Its column has 512 characters, and no emoji on MySQL.
-_SAFE_NAME = re.compile(r"(?!\.+\Z)[^/\\?#%\x00-\x1f\x7f\ud800-\udfff\U00010000-\U0010ffff]{1,512}")
 
 
 def is_turned_off(operator_args: Mapping[str, Any]) -> bool:
     """Return whether the Dag passes ``multiple_outputs=False``, which is also Airflow's default."""
     default = (operator_args.get("default_args") or {}).get("multiple_outputs")
     return operator_args.get("multiple_outputs", default) is False
-
-
-def is_safe_in_url(name: str) -> bool:
-    """Return whether an XCom can have this name."""
-    return _SAFE_NAME.fullmatch(name) is not None
 
 
 def read_fields(result: Any) -> Mapping[str, Any]:

@@ -10,7 +10,7 @@ from airflow_handoff._arguments.effective import get_argument
 from airflow_handoff._outputs import outputs
 from airflow_handoff._request.errors import WiringError
 from airflow_handoff._request.parsing.dagchecks import runs_beside
-from airflow_handoff._schema.keys import DECISION_KEYS, XCom
+from airflow_handoff._schema.keys import DECISION_KEYS, RESPONDENT, XCom, is_safe_in_url
 from airflow_handoff._utils.suggestions import format_suggestion
 from airflow_handoff.compat import references
 from airflow_handoff.findings import is_finding_ignored
@@ -89,6 +89,9 @@ class ResultReader:
         # Another XCom can have that name, such as votes or one that the function has pushed.
         if not is_in_result and (xcoms := self._pull(self._path[0])):
             return [self._follow_keys(xcom, self._path[1:]) for xcom in xcoms]
+        if not is_in_result and self._path[0] == RESPONDENT and self._source.do_xcom_push:
+            answers = [record["answer"] or {} for record in self._pull(XCom.OUTCOME)]
+            results = [{RESPONDENT: answer.get("respondent")} for answer in answers] or results
         return [self._follow_keys(result, self._path) for result in results]
 
     def _read_decisions(self) -> list[Any]:
@@ -105,7 +108,7 @@ class ResultReader:
         return [self._follow_keys(value, rest) for value in values]
 
     def _pull(self, key: str) -> list[Any]:
-        if key != "return_value" and not outputs.is_safe_in_url(key):
+        if key != "return_value" and not is_safe_in_url(key):
             return []
         return references.pull_values(self._ti, self._reader, self._source, key)
 
@@ -114,7 +117,7 @@ class ResultReader:
         for parent_key, key in pairwise(("", *path)):
             fields = outputs.read_fields(value)
             if key not in fields:
-                is_respondent_missing = value is None and parent_key == "responded_by_user"
+                is_respondent_missing = value is None and parent_key == RESPONDENT
                 if is_respondent_missing and key in ("id", "name"):
                     return None
                 suggestion = format_suggestion(key, fields) or "."

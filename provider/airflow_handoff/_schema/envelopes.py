@@ -61,3 +61,10 @@ def unwrap_mapping(value: Any) -> dict[str, Any]:
 def list_serialized_tasks(serialized_dag: Mapping[str, Any]) -> list[dict[str, Any]]:
     """Return the tasks of a serialized Dag."""
     return [unwrap_mapping(task) for task in serialized_dag.get("tasks") or ()]
+
+
+def find_answer_event(next_kwargs: object) -> Mapping[str, Any] | None:
+    """Return the event in resume kwargs, if it has an answer or the defaults of a request."""
+    kwargs = strip_envelopes(next_kwargs)
+    event = kwargs.get("event") if isinstance(kwargs, Mapping) else None
+    return event if isinstance(event, Mapping) and "chosen_options" in event else None

@@ -1,5 +1,6 @@
 """The names under which Handoff stores data. They never change. Every Airflow process imports this."""
 
+import re
 from collections.abc import Iterable
 from datetime import UTC, datetime
 from uuid import UUID
@@ -138,6 +139,10 @@ class Call:
 CALLS = tuple(key for name, key in vars(Call).items() if name.isupper())
 #: Every request offers these keys, unless its result has its own.
 DECISION_KEYS = ("outcome", "comment")
+#: Likewise, but it is read from the outcome, and is no XCom of its own.
+RESPONDENT = "responded_by_user"
+#: Airflow does not quote a key in its URLs. Its column has 512 characters, and no emoji on MySQL.
+_SAFE_NAME = r"(?!\.+\Z)[^/\\?#%\x00-\x1f\x7f\ud800-\udfff\U00010000-\U0010ffff]{1,512}"
 #: With this header, the reply that starts a task has the value of ``Call.TASK_DETAILS`` as a variable.
 OPTIONS_HEADER = "handoff-task-details"
 #: The XComs that tasks push in the ordinary way. The others are read from the database.
@@ -178,3 +183,8 @@ def decode_earliest_creation_time(attempt_ids: Iterable[object]) -> datetime:
     uuids = (UUID(str(attempt_id)) for attempt_id in attempt_ids)
     timestamps_ms = [uuid.int >> 80 for uuid in uuids if uuid.version == 7]
     return datetime.fromtimestamp(min(timestamps_ms, default=0) / 1000, UTC)
+
+
+def is_safe_in_url(name: str) -> bool:
+    """Return whether an XCom can have this name."""
+    return re.fullmatch(_SAFE_NAME, name) is not None

@@ -7,6 +7,7 @@ import functools
 import getpass
 import importlib.resources
 import json
+import re
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -18,6 +19,7 @@ from airflow_handoff.compat.versions import (
     require_airflow,
 )
 from airflow_handoff.exceptions import EnvironmentUnfit
+from airflow_handoff.wire.logs import nearest_level
 
 require_airflow("Running non-Python tasks")
 
@@ -115,6 +117,11 @@ def _import_conf() -> Any:
     return conf
 
 
+def _normalize_level(name: str) -> str:
+    """Return one of the five names that SDKs know. Airflow also accepts others, such as ``WARN``."""
+    return (nearest_level(name) or "info").upper()
+
+
 def build_settings_environment(settings: Iterable[str] = ()) -> dict[str, str]:
     """
     Return Airflow's logging settings, and others that SDKs read, as environment variables.
@@ -122,9 +129,12 @@ def build_settings_environment(settings: Iterable[str] = ()) -> dict[str, str]:
     :param settings: Additional ``[logging]`` options to include if they are set.
     """
     conf = _import_conf()
+    namespace_levels = conf.get("logging", "namespace_levels", fallback="")
     values = {
-        "logging_level": conf.get("logging", "logging_level", fallback="INFO"),
-        "namespace_levels": conf.get("logging", "namespace_levels", fallback=""),
+        "logging_level": _normalize_level(conf.get("logging", "logging_level", fallback="INFO")),
+        "namespace_levels": re.sub(
+            r"(?<==)[^\s,]+", lambda match: _normalize_level(match[0]), namespace_levels
+        ),
     }
     for name in settings:
         setting_value = conf.get("logging", name, fallback=None)

@@ -29,13 +29,16 @@ class ResultLengths:
         if ti.map_index not in (None, -1):  # Airflow counts the instances of a mapped task.
             self.expansion_problem = None
 
-    def is_result(self, request: Any) -> bool:
-        """Return whether a request stores the return value of this task."""
+    def is_own_push(self, request: Any) -> bool:
+        """Return whether a request stores an XCom of this task."""
         if type(request).__name__ != "SetXCom":
             return False
         ti = self._ti
-        is_own_xcom = (request.dag_id, request.run_id, request.task_id) == (ti.dag_id, ti.run_id, ti.task_id)
-        return request.key == "return_value" and is_own_xcom
+        return (request.dag_id, request.run_id, request.task_id) == (ti.dag_id, ti.run_id, ti.task_id)
+
+    def is_result(self, request: Any) -> bool:
+        """Return whether a request stores the return value of this task."""
+        return self.is_own_push(request) and bool(request.key == "return_value")
 
     def is_unmapped_result(self, request: Any) -> bool:
         """Like :meth:`is_result`, if the task is not mapped."""

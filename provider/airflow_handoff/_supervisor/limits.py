@@ -62,6 +62,7 @@ class TaskOptions(NamedTuple):
     do_xcom_push: bool = True
     #: The source of each default in its signature that Airflow does not pass, or ``None`` if it is unclear.
     defaults: Mapping[str, str | None] = {}
+    multiple_outputs: bool = False
 
 
 def request_options_with_start(client: Any) -> None:
@@ -80,7 +81,7 @@ def take_task_options(details: Mapping[str, Any]) -> TaskOptions | None:
 
 
 def _parse_options(details: Mapping[str, Any]) -> TaskOptions:
-    return TaskOptions(**{name: details[name] for name in TaskOptions._fields})
+    return TaskOptions(**{name: details[name] for name in TaskOptions._fields if name in details})
 
 
 def fetch_task_options(client: Any, ti: Any) -> TaskOptions:
@@ -120,6 +121,7 @@ def read_task_options(ti_id: str) -> TaskOptions:
         run_as_user=task.run_as_user,
         do_xcom_push=_get_option(task, "do_xcom_push", True),
         defaults=read_unpassed_defaults(task, ti_id),
+        multiple_outputs=has_multiple_outputs(task),
     )
 
 
@@ -136,13 +138,18 @@ def list_ignored_options(task: Any) -> list[str]:
     """
     option_names = [name for name in _PYTHON_ONLY_OPTIONS if getattr(task, name, None)]
     option_names += [name for name in HOOKS if _has_hook(task, name)]
-    if getattr(task, "multiple_outputs", False):  # Implied by `-> dict`, so report it only if a key is read.
-        key_read_pattern = re.compile(f"task_ids='{re.escape(task.task_id)}'[^)]*key='(?!return_value')")
-        if any(key_read_pattern.search(f"{vars(downstream)}") for downstream in task.downstream_list):
-            option_names.append("multiple_outputs")
     if argument_option := _find_ignored_arguments(task):
         option_names.append(argument_option)
     return [name.removeprefix("has_") for name in option_names]
+
+
+def has_multiple_outputs(task: Any) -> bool:
+    """Return whether the keys of a stub's result are XComs. ``-> dict`` implies that."""
+    if _get_option(task, "multiple_outputs"):
+        return True
+    # A serialized mapped task lacks the option.
+    key_read_pattern = re.compile(f"task_ids='{re.escape(task.task_id)}'[^)]*key='(?!return_value')")
+    return any(key_read_pattern.search(f"{vars(downstream)}") for downstream in task.downstream_list)
 
 
 def _has_hook(task: Any, name: str) -> bool:

@@ -39,6 +39,7 @@ from airflow_handoff._supervisor.replies import (
     convert_validation_error,
     sanitize_request_body,
 )
+from airflow_handoff._supervisor.result_keys import ResultKeys
 from airflow_handoff._supervisor.workload import Workload
 from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_REPORTED_TIMEOUT, HAS_TERMINATION_RECEIPT
 
@@ -137,6 +138,7 @@ class TaskSupervisor(ActivitySubprocess):
         self.log_message = build_log_writer(self._get_target_loggers())
         self._lookups = Lookups(self.log_message)
         self.result_lengths = ResultLengths(workload.ti)
+        self.result_keys = ResultKeys()
         self._backend_process = BackendProcess(keep_alive or self.keep_task_alive)
         call_backend = self._backend_process.call_function
         self._xcom_backend: XComBackend | None = None
@@ -237,6 +239,10 @@ class TaskSupervisor(ActivitySubprocess):
         """Handle a request. Errors are returned as replies."""
         if not self.stores_result and self.result_lengths.is_result(model):
             return RuntimeReply()
+        if type(model).__name__ == "SucceedTask":
+            for request in self.result_keys.iter_missing_pushes():
+                if (reply := self.answer_request(request, request_id, carrier)).error:
+                    return reply
         forward = functools.partial(self._forward_request, request_id=request_id, carrier=carrier)
         if self.result_lengths.is_unmapped_result(model):
             forward = functools.partial(self.result_lengths.store_result, value=model.value, forward=forward)
@@ -244,7 +250,10 @@ class TaskSupervisor(ActivitySubprocess):
             forward = functools.partial(self._xcom_backend.answer_request, forward=forward)
         if self._state_backend is not None:
             forward = functools.partial(self._state_backend.answer_request, forward=forward)
-        return self._lookups.answer_request(model, forward)
+        reply = self._lookups.answer_request(model, forward)
+        if self.result_lengths.is_own_push(model) and not reply.error:
+            self.result_keys.record_push(model)
+        return reply
 
     def _forward_request(
         self, model: Any, request_id: int, carrier: Mapping[str, str] | None

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from airflow_handoff._schema.keys import ASK_METHOD
+from airflow_handoff._schema.envelopes import find_answer_event
 from airflow_handoff.compat import settings, versions
 
 
-def describe_untested_version(next_method: str | None = None) -> str | None:
+def describe_untested_version(next_kwargs: object = None) -> str | None:
     """Return why a program must not start, if so.
 
-    :param next_method: The method in which the task resumes. An answer to ``ask_human`` must not be lost.
+    :param next_kwargs: The kwargs with which the task resumes. An answer in them must not be lost.
     """
-    if not versions.IS_UNTESTED or next_method == ASK_METHOD:
+    if not versions.IS_UNTESTED or find_answer_event(next_kwargs):
         return None
     version = ".".join(map(str, versions.get_airflow_version() or ()))
     if settings.get_text("untested_airflow") == version:

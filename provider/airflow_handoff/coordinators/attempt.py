@@ -49,9 +49,8 @@ class Attempt:
         request_options_with_start(self._workload.client)
         self.details = self.supervisor.start_task()
         self._options = take_task_options(self.details)
-        if error_message := describe_untested_version(
-            (self.details.get("ti_context") or {}).get("next_method")
-        ):
+        next_kwargs = (self.details.get("ti_context") or {}).get("next_kwargs")
+        if error_message := describe_untested_version(next_kwargs):
             return error_message
         try:
             self.supervisor.clear_xcoms(self.details)
@@ -121,6 +120,7 @@ class Attempt:
         self.supervisor.stores_result = options.do_xcom_push
         if is_native:  # Its program implements the other options.
             return stubs.find_native_user_error()
+        self.supervisor.result_keys.is_enabled = options.multiple_outputs
         self._ignored_options = stubs.list_harmless_options(options)
         option_error = stubs.find_option_error(options, is_strict=self._settings.strict_options)
         if option_error or self._settings.ignores_arguments:

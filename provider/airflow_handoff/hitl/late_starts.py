@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta
 from typing import Any
 
-from airflow_handoff._schema import keys
 from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import events
@@ -18,27 +17,31 @@ from airflow_handoff.hitl.verdict import Approved, Rejected, evaluate_event
 
 
 def may_start_late(
-    next_method: str, next_kwargs: Any, starts_at: datetime, margin: timedelta, *, is_orphan: bool = False
+    next_kwargs: Any,
+    starts_at: datetime,
+    margin: timedelta,
+    *,
+    runs_program: Callable[[], bool],
+    is_orphan: bool = False,
 ) -> bool:
     """Return whether a task has a request, and a start at *starts_at* would not apply its timeout.
 
     While no task can start, usually nobody can answer either.
 
     :param margin: How much later the task may start. It counts only if the timeout would continue the run.
+    :param runs_program: Whether it is a non-Python task. This may query the database.
     :param is_orphan: Whether only its scheduler has stopped. A timeout that does not continue may then apply.
     """
     kwargs = strip_envelopes(next_kwargs)
     event = kwargs.get("event") if isinstance(kwargs, Mapping) else None
     if not isinstance(event, Mapping):
         return False
-    if next_method == keys.ASK_METHOD:  # A program has no timer besides its deadline.
-        return "error" not in event and not event.get("timedout")
     try:
         state = RequestState.from_kwargs(kwargs, plain=True)
     except (HandoffError, ValueError):  # Its deadline is unknown.
         return False
-    if state is None:
-        return False
+    if state is None:  # A program has no timer besides its deadline.
+        return "chosen_options" in event and not event.get("timedout") and runs_program()
     if state.deadline is None or _is_decided(state, events.parse_event(event, state), starts_at):
         return True
     if find_timeout_action(state).continues:

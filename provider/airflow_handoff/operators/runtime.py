@@ -154,7 +154,7 @@ class ExternalRuntimeOperator(ReschedulableOperator):
         from airflow_handoff._supervisor.bridge import TaskBridge
         from airflow_handoff.coordinators.run import Run
 
-        if error_message := describe_untested_version(resumed[0] if resumed else None):
+        if error_message := describe_untested_version(resumed[1] if resumed else None):
             raise ProgramFailed(error_message)
         capture = _ResultCapture(TaskBridge(context["ti"], context.get("dag_run")), context)
         try:

@@ -147,6 +147,9 @@ def _render_field_table(cls: type[Message]) -> Iterator[str]:
         return
     yield "| Field | Type | Required | Since |"
     yield "| --- | --- | --- | --- |"
+    config = cls.__struct_config__
+    if config.tag_field not in (None, "type"):  # Every message has a `type`.
+        yield f"| `{config.tag_field}` | `{json.dumps(config.tag)}` | yes | {_format_since(cls.since)} |"
     for field in fields:
         if field.required:
             required = "yes"

@@ -11,6 +11,7 @@ from airflow.sdk import DAG, Asset, task, task_group
 from airflow.serialization import serialized_objects
 
 from airflow_handoff._supervisor.limits import (
+    has_multiple_outputs,
     list_ignored_options,
     read_stubs_by_queue,
     read_task_options,
@@ -59,7 +60,8 @@ def test_stub_limits() -> None:
     assert options.pop("mapped") == options.pop("mapped_kwargs") == ["mapped arguments"]
     (lost,) = options.pop("template")
     assert "arguments" in lost
-    assert options == {"parts": ["multiple_outputs"], "whole": []}
+    assert options == {"parts": [], "whole": []}
+    assert [has_multiple_outputs(stored.get_task(name)) for name in ("parts", "mapped")] == [True, False]
 
 
 @pytest.mark.skipif(not HAS_COORDINATORS, reason="stubs run from Airflow 3.3 on")
@@ -86,7 +88,7 @@ def test_options_are_read_for_plain_and_mapped_stubs(monkeypatch: pytest.MonkeyP
     stored = serializer.from_dict(serializer.to_dict(dag))
     monkeypatch.setattr("airflow_handoff._store.dags.read_task", stored.get_task)
     monkeypatch.setattr("airflow_handoff._store.dags.read_source_version", lambda ti_id: None)
-    assert read_task_options("plain") == (300, [], ["group", "mapped"], None, True, {})
+    assert read_task_options("plain") == (300, [], ["group", "mapped"], None, True, {}, False)
     assert read_task_options("mapped") == (
         300,
         ["run_as_user", "pre_execute", "mapped arguments"],
@@ -94,8 +96,9 @@ def test_options_are_read_for_plain_and_mapped_stubs(monkeypatch: pytest.MonkeyP
         "ada",
         False,
         {},
+        False,
     )
-    assert read_task_options("group.plain") == (300, [], [], None, True, {})
+    assert read_task_options("group.plain") == (300, [], [], None, True, {}, False)
 
 
 def test_doctor_lists_default_impersonation_for_each_stub(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -49,6 +49,7 @@ class FakeApi:
     mapped_dependents: list[str] = field(default_factory=list)
     run_as_user: str | None = None
     do_xcom_push: bool = True
+    multiple_outputs: bool = False
     #: The source of the defaults in the stub's signature that Airflow has not stored.
     defaults: dict[str, str | None] = field(default_factory=dict)
     #: Whether the reply that starts the task has its options, as it does with the start check.
@@ -107,6 +108,7 @@ class FakeApi:
             "run_as_user": self.run_as_user,
             "do_xcom_push": self.do_xcom_push,
             "defaults": self.defaults,
+            "multiple_outputs": self.multiple_outputs,
         }
 
     def _access_state(self, request: httpx.Request, body: Any) -> httpx.Response:

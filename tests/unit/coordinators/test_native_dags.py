@@ -93,3 +93,10 @@ def test_local_dates_use_the_dag_timezone() -> None:
     dag = {**sample(), "local_dates": ["start_date"]}
     dag["data"]["dag"].update(timezone="Europe/Berlin", start_date=1798761600.0)
     assert finalize(dag)["serialized_dags"][0]["data"]["dag"]["start_date"] == 1798761600 - 3600
+
+
+def test_only_a_teardown_can_fail_the_run_by_its_flag() -> None:
+    """Python raises an error for the same task."""
+    entry = sample()
+    entry["data"]["dag"]["tasks"][0]["__var"]["on_failure_fail_dagrun"] = True
+    assert "is not a teardown task" in "".join(finalize(entry)["import_errors"].values())

@@ -18,7 +18,6 @@ from airflow_handoff.coordinators.launch import Launch
 pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on")
 passes_arguments = pytest.mark.skipif(not HAS_REGIONS, reason="stubs receive arguments from Airflow 3.4 on")
 WORKER = getpass.getuser()
-ASK_METHOD = "handoff_sdk.ask_human"
 OLD_SCHEMA = "2026-06-16"
 
 
@@ -253,20 +252,39 @@ def test_timeout_of_a_stub(monkeypatch, seconds, is_on_the_worker, expected):
 
 
 @pytest.mark.parametrize(
-    ("setting", "next_method", "starts"),
+    ("setting", "event", "starts"),
     [
         ("", None, False),
         ("3.8", None, False),
         ("3.9", None, True),
-        ("", "woken", False),
-        ("", ASK_METHOD, True),
+        ("", {"status": "done"}, False),
+        ("", {"chosen_options": ["Approve"]}, True),
     ],
 )
-def test_an_untested_airflow_must_be_named(stage, monkeypatch, setting, next_method, starts):
+def test_an_untested_airflow_must_be_named(stage, monkeypatch, setting, event, starts):
     """The setting expires with the next minor version, and an answer still reaches its program."""
     monkeypatch.setattr(
         untested, "versions", SimpleNamespace(IS_UNTESTED=True, get_airflow_version=lambda: (3, 9))
     )
     monkeypatch.setenv("AIRFLOW__HANDOFF__UNTESTED_AIRFLOW", setting)
-    stage.api.next_method = next_method
+    if event:
+        stage.api.next_method = "execute_complete"
+        stage.api.next_kwargs = {"event": event}
     assert ("[handoff] untested_airflow = 3.9" in run_stub(stage)) != starts
+
+
+@pytest.mark.parametrize(("multiple_outputs", "total"), [(True, 420), (False, None)])
+def test_each_key_of_a_result_is_an_xcom(stage, multiple_outputs, total):
+    """A key that the program pushes itself stays as it is."""
+    stage.api.multiple_outputs = multiple_outputs
+    result = stage.script('set_xcom({"total": 420, "note": "a"}); set_xcom("own", key="note"); succeed()')
+    assert (result.state, stage.api.xcoms.get("total"), stage.api.xcoms["note"]) == ("success", total, "own")
+
+
+def test_program_gets_only_the_documented_names_of_levels(monkeypatch):
+    """Airflow also accepts the aliases of Python's logging module."""
+    monkeypatch.setenv("AIRFLOW__LOGGING__LOGGING_LEVEL", "WARN")
+    monkeypatch.setenv("AIRFLOW__LOGGING__NAMESPACE_LEVELS", "acme=fatal, warn=NOTSET")
+    settings = config.build_settings_environment()
+    assert settings["AIRFLOW__LOGGING__LOGGING_LEVEL"] == "WARNING"
+    assert settings["AIRFLOW__LOGGING__NAMESPACE_LEVELS"] == "acme=CRITICAL, warn=DEBUG"

@@ -10,7 +10,8 @@ from airflow_handoff.capabilities.evidence import Proof
 from airflow_handoff.capabilities.versions import is_older
 
 _RECORD_EVIDENCE_ADVICE = (
-    "Run `handoff conformance run --manifest FILE --write-evidence -- TARGET` and commit the evidence file."
+    "Run `handoff conformance run --manifest FILE --bundle BUNDLE --write-evidence -- TARGET` and commit "
+    "the evidence file."
 )
 
 

@@ -20,7 +20,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries, keys
-from airflow_handoff._store import audit_log, dags, records, task_changes
+from airflow_handoff._store import audit_log, dags, programs, records, task_changes
 from airflow_handoff.hitl.guards import branches, clearing
 from airflow_handoff.hitl.guards.edits import NewPaths
 from airflow_handoff.hitl.guards.graph import Graph
@@ -279,15 +279,10 @@ def is_asking_program(ti: Any) -> bool:
     if (ti.custom_operator_name or ti.operator) in records.NON_PYTHON_OPERATORS:
         return _has_request(ti)
     with suppress_errors_without_approvals(ti.dag_id):
-        return _has_request(ti) and _is_native_task(ti)
+        return _has_request(ti) and programs.is_native_task(ti)
     return False
 
 
 def _has_request(ti: Any) -> bool:
     record = records.read_attempt(str(ti.id))
     return record is not None and record.row is not None
-
-
-def _is_native_task(ti: Any) -> bool:
-    tasks = dags.read_serialized_tasks(ti.dag_id, ti.dag_version_id and str(ti.dag_version_id))
-    return bool(tasks.get(ti.task_id, {}).get("is_stub"))

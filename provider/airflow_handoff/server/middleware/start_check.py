@@ -10,7 +10,7 @@ from collections import Counter
 from typing import Any
 
 from airflow_handoff._schema import keys
-from airflow_handoff._schema.envelopes import strip_envelopes, unwrap_mapping
+from airflow_handoff._schema.envelopes import find_answer_event, unwrap_mapping
 from airflow_handoff.compat.executors import starts_containers
 from airflow_handoff.compat.versions import HAS_CLEAN_START_REJECTION
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
@@ -29,12 +29,10 @@ def check_start(exchange: Exchange) -> BufferedResponse:
     path = exchange.request.scope["path"]
     context = reply.parse_json() or {}
     # A task that resumes passed the check when it started, and its external job may be running.
-    if context.get("next_method") == keys.ASK_METHOD:
-        return _check_program_default(reply, context, path)
     if context.get("next_method"):
         kwargs = context.get("next_kwargs")  # Another provider's can be encrypted text.
         is_request = isinstance(kwargs, dict) and keys.STATE in unwrap_mapping(kwargs)
-        return _offer_batches(reply, context) if is_request else reply
+        return _offer_batches(reply, context) if is_request else _check_program_default(reply, context, path)
     dag_id = (context.get("dag_run") or {}).get("dag_id")
     try:
         from airflow_handoff.server.services.tasks import starts  # This can fail with a later Airflow.
@@ -63,8 +61,8 @@ def check_start(exchange: Exchange) -> BufferedResponse:
 def _check_program_default(reply: BufferedResponse, context: dict[str, Any], path: str) -> BufferedResponse:
     """Replace the defaults that would overrule a user with the event of a timeout without defaults."""
     kwargs = context.get("next_kwargs")
-    event = strip_envelopes(unwrap_mapping(kwargs).get("event")) if isinstance(kwargs, dict) else None
-    if not (isinstance(event, dict) and event.get("timedout")):
+    event = find_answer_event(kwargs)
+    if not (event and event.get("timedout")):
         return reply
     try:
         from airflow_handoff.server.services.tasks import timeouts
@@ -72,6 +70,9 @@ def _check_program_default(reply: BufferedResponse, context: dict[str, Any], pat
         explanation = timeouts.explain_program_obstacle(path.split("/")[-2])
     except Exception:
         log.exception("Could not check the timeout for %s", path)
+        dag_id = (context.get("dag_run") or {}).get("dag_id")
+        if context["next_method"] == "execute_complete" and dag_id and not may_have_approvals([dag_id]):
+            return reply  # It is probably one of the standard provider's operators.
         return reply.copy_with_json({"detail": FAILURE_MESSAGE}, 503)
     if not explanation:
         return reply

@@ -29,7 +29,7 @@ def test_claim_without_evidence() -> None:
     """Every claim needs a passing case."""
     (finding,) = found(find_claims_without_evidence, sound(), evidence=evidence(task_logging=Proof()))
     assert (finding.line, finding.rule) == (line_of(sound(), "task-logging"), "claim-without-evidence")
-    assert "handoff conformance run --manifest FILE --write-evidence" in finding.fix
+    assert "handoff conformance run --manifest FILE --bundle BUNDLE --write-evidence" in finding.fix
     assert len(found(find_claims_without_evidence, sound())) == 10
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from airflow_handoff._airflow.plugin_calls import UnprocessedAnswers
-from airflow_handoff._store import records, tickets
+from airflow_handoff._store import programs, records, tickets
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.recovery import list_objections_to_program, list_user_names
@@ -28,7 +28,7 @@ def describe_unprocessed_answers(record: RequestRecord) -> UnprocessedAnswers:
 def explain_program_obstacle(ti_id: str) -> str:
     """Return why a program must not get its defaults, or an empty string. No Handoff operator runs it."""
     record = records.read_attempt(ti_id)
-    if record is None or record.row is None:
+    if record is None or record.row is None or not programs.is_program_attempt(ti_id):
         return ""
     defaults = tuple(record.row.defaults or ())
     if not TimeoutAction(options=defaults).continues:
