@@ -248,7 +248,7 @@ def test_nobody_is_asked_for_a_correction_that_only_a_reader_of_the_votes_follow
 
     run = Payments(airflow, build)
     assert (run.state("review"), run.paid) == ("failed", [])
-    assert "pay takes the input of review" in str(airflow.last_error)
+    assert "Nothing reads what is corrected in review" in str(airflow.last_error)
 
 
 # -- Replaced items

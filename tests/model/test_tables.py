@@ -60,15 +60,14 @@ def test_an_approver_who_is_asked_again_sees_the_new_changes_first(airflow):
 
 
 @pytest.mark.full
-def test_the_summary_names_reverted_changes_and_fixed_totals(airflow):
+def test_the_summary_names_reverted_changes(airflow):
     """An API client that sends only its own exclusion includes the earlier one again."""
-    result = {"total": Decimal("60.00"), "reference": "January", "invoices": invoices.build_rows(3)}
+    result = {"reference": "January", "invoices": invoices.build_rows(3)}
     run = Review(airflow, result, required_approvals=2, **INVOICES)
     run.approve("ada", excluded_rows={"INV-4100": "Fraud"})
     run.approve("bob", excluded_rows={"INV-4101": "Duplicate"})
     summary = run.open("ada").enter("INV-4102, Amount", "1").press("Approve").text
     assert "Bob Example included INV-4100 again, after an exclusion: Fraud" in summary
-    assert "whatever you change in the rows: Total." in summary
 
 
 @pytest.mark.parametrize("row_key", ["name", None])

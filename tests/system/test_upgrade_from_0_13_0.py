@@ -46,7 +46,11 @@ def test_editable_result_that_no_task_reads_can_be_approved(upgraded):
 def test_correction_that_no_task_reads_stops_the_payment(upgraded):
     """The next task would pay 420."""
     answer(upgraded, "unread_corrected", "review", "Approve", value=399)
-    upgraded.wait_tasks("unread_corrected", "open", {"review": "failed", "pay": "upstream_failed"})
+    (refusal,) = upgraded.until(
+        "the refusal", lambda: upgraded.xcom("unread_corrected", "open", "review", "handoff_refused")
+    )
+    assert "would not get this correction" in refusal["reasons"][0]
+    assert upgraded.xcom("unread_corrected", "open", "pay") is None
 
 
 def test_rejection_stops_a_join_with_an_inherited_rule(upgraded):

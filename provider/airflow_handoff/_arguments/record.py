@@ -57,6 +57,8 @@ def build_record(task: Operator) -> task_rules.TaskRules:
             values[name] = list_nested_values(value.candidates)
     rules = task_rules.build_task_rules(values, unknown)
     rules = _add_item_order(rules, task)
+    if is_finding_ignored(task, "uncorrected-input"):
+        rules = msgspec.structs.replace(rules, keeps_totals=True)
     if "manual" in operator_args:
         rules = msgspec.structs.replace(rules, senders=_find_senders(task, operator_args))
     return add_structure(rules, task, cast("Any", get_operator_class(task)).kind, operator_args)

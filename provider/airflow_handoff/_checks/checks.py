@@ -5,12 +5,13 @@ from __future__ import annotations
 import functools
 import logging
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from airflow_handoff._checks import arguments, ignored_answers, joins, pulls, wiring
-from airflow_handoff._checks.tasks import Failure, Problems, RequestTask, read_request
+from airflow_handoff._airflow import plugin_calls
+from airflow_handoff._checks import arguments, ignored_answers, joins, pulls, readers, wiring
+from airflow_handoff._checks.tasks import Failure, Problems, RequestTask, read_running_request
 from airflow_handoff._request import conditions
 from airflow_handoff._request.errors import WiringError
 from airflow_handoff._request.parsing import dagwarnings
@@ -21,11 +22,6 @@ if TYPE_CHECKING:
     from airflow_handoff.compat.structure import Operator
 
 log = logging.getLogger(__name__)
-
-_CORRECTION_REMEDY = (
-    "Pass the approval's result, as in `pay(review(amount))`. Put a field that is only for the record into "
-    "`form` instead of `edit`."
-)
 
 
 class DagFinding(msgspec.Struct, frozen=True):
@@ -109,11 +105,7 @@ CHECKS = (
         "Put the tasks that need it downstream, as in `approve >> pay`.",
         check_dag=wiring.find_idle_approvals,
     ),
-    Check(
-        "uncorrected-input",
-        _CORRECTION_REMEDY,
-        find_errors=wiring.find_uncorrected_inputs,
-    ),
+    Check(readers.FINDING, readers.REMEDY, find_errors=readers.find_unread_results),
     Check(
         "ignored-answer",
         "Pass its output to that task, or use HITLBranchOperator, or ApprovalOperator without "
@@ -239,39 +231,26 @@ def find_errors(request: RequestTask) -> Iterator[DagFinding]:
             yield from check.build_findings(check.find_errors(request))
 
 
-def _read_running_request(running_task: Operator) -> RequestTask | None:
-    """The running operator is a copy with rendered arguments."""
-    dag = running_task.get_dag()
-    parsed_task = dag.task_dict.get(running_task.task_id) if dag else None
-    request = read_request(parsed_task) if parsed_task else None
-    if request and request.task.is_mapped:
-        request.instance = running_task
-    return request
-
-
-def fail_for_errors(running_task: Operator) -> None:
+def fail_for_errors(running_task: Operator, ti: Any) -> None:
     """Raise :class:`WiringError` if a request would not hold as its author has meant."""
-    request = _read_running_request(running_task)
-    if request and (error := next(find_errors(request), None)):
+    request = read_running_request(running_task)
+    error = next(find_errors(request), None) if request else None
+    if error and not continues_request(ti):
         raise WiringError(
             f"{error.message} {error.remedy} If this is intended, silence the finding {error.name!r} with "
             "ignore_findings."
         )
 
 
-def fail_for_lost_correction(running_task: Operator) -> None:
-    """Raise :class:`WiringError` if a correction is lost. Releases before 0.14 asked all the same."""
-    request = _read_running_request(running_task)
-    if request is None or wiring.may_pass_on_result(request):
-        return
-    for task, message in wiring.find_uncorrected_inputs(request):
-        if not is_finding_ignored(task, "uncorrected-input"):
-            raise WiringError(f"{message} {_CORRECTION_REMEDY} Then clear {request.task_id} to ask again.")
+def continues_request(ti: Any) -> bool:
+    """Return whether this is a retry of a request that has opened. That finishes, as it would have."""
+    last = plugin_calls.fetch_last_opening(ti)
+    return last is not None and last["try_number"] is not None and not last["is_cleared"]
 
 
 def find_work_after_reject(running_task: Operator) -> str | None:
     """Return a task that would run after Reject in a ``HITLOperator``, although nothing reads the answer."""
-    request = _read_running_request(running_task)
+    request = read_running_request(running_task)
     if request is None or is_finding_ignored(request.task, "ignored-answer"):
         return None
     return ignored_answers.find_unwanted_task(request)
@@ -280,7 +259,7 @@ def find_work_after_reject(running_task: Operator) -> str | None:
 def log_findings(running_task: Operator) -> None:
     """Write the findings of a request to its task's log. This never fails the task."""
     try:
-        request = _read_running_request(running_task)
+        request = read_running_request(running_task)
         for finding in check_request(request) if request else ():
             log.warning("%s: %s %s", finding.name, finding.message, finding.remedy)
     except Exception:

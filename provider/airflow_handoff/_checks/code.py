@@ -7,15 +7,20 @@ import dis
 import functools
 import importlib.util
 import inspect
+import re
 import sys
 from collections.abc import Iterable, Iterator, Mapping
 from types import CodeType, FunctionType, MethodType, ModuleType
 from typing import Any, NamedTuple
 
+from airflow.sdk import XComArg
+
 from airflow_handoff._request.policy import list_nested_values
 
 #: The names by which code gets the results of other tasks.
-XCOM_NAMES = frozenset({"get_current_context", "xcom_pull", "XCom", "BaseXCom"})
+XCOM_NAMES = frozenset({"get_current_context", "xcom_pull", "XCom", "BaseXCom", "render_template"})
+#: In a template that the code may return, as the function of ``@task.bash`` does.
+_TEMPLATE_PULL = re.compile(r"\{[{%].*(xcom_pull|macros\.handoff)", re.DOTALL)
 _CONSTANT_STEPS = frozenset(
     {"LOAD_CONST", "LOAD_SMALL_INT", "KW_NAMES", "PRECALL", "PUSH_NULL", "BUILD_LIST", "LIST_EXTEND"}
 )
@@ -86,6 +91,9 @@ class _CodeReader:
     def _read_value(self, value: Any) -> Iterable[object]:
         """Note what a value reveals, and return those that it refers to."""
         kind = type(value)  # isinstance would resolve a lazy proxy.
+        if issubclass(kind, XComArg) or (kind is str and _TEMPLATE_PULL.search(value)):
+            self.names.add("xcom_pull")
+            return []
         if kind is FunctionType:
             return self._read_function(value)
         if issubclass(kind, MethodType | staticmethod | classmethod):
@@ -142,6 +150,8 @@ def _summarize_own_code(outer_code: CodeType) -> CodeSummary:
             pulled |= arguments
         constants = list_nested_values([code_names, code.co_consts])
         names.update(constant for constant in constants if isinstance(constant, str))
+        if any(map(_TEMPLATE_PULL.search, names)):
+            names.add("xcom_pull")
         codes += [constant for constant in constants if isinstance(constant, CodeType)]
         if not _is_library_file(code.co_filename):
             modules.update(step.argval for step in dis.get_instructions(code) if step.opname == "IMPORT_NAME")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, cast
 
@@ -186,6 +186,16 @@ def passes_result_itself(request: RequestTask) -> bool:
     return bool(task.outlets or hook or has_method)
 
 
+def read_running_request(running_task: Operator) -> RequestTask | None:
+    """Like :func:`read_request`, for the running operator, which is a copy with rendered arguments."""
+    dag = running_task.get_dag()
+    parsed_task = dag.task_dict.get(running_task.task_id) if dag else None
+    request = read_request(parsed_task) if parsed_task else None
+    if request and request.task.is_mapped:
+        request.instance = running_task
+    return request
+
+
 def list_inputs(task: Operator, names: tuple[str, ...] | None = None) -> list[Any]:
     """Return the values that a task expands over, and those in *names*, by default its template fields."""
     fields = task.template_fields if names is None else names
@@ -201,30 +211,26 @@ def find_source_ids(values: list[Any]) -> set[str]:
     return {source.task_id for source, _ in XComArg.iter_xcom_references(values)}
 
 
-def may_read_output(task: Operator, source_id: str, *, ignored_keys: Collection[str] = ()) -> bool:
-    """Return whether a task takes an XCom of another, or its templates or its code may pull one.
-
-    :param ignored_keys: The keys that do not count as an argument.
-    """
-    values = [
-        value
-        for value in list_inputs(task)
-        if not (isinstance(value, XComArg) and getattr(value, "key", None) in ignored_keys)
-    ]
+def may_read_output(task: Operator, source_id: str) -> bool:
+    """Return whether a task takes an XCom of another, or its templates or its code may pull one."""
+    values = list_inputs(task)
     if source_id in find_source_ids(values):
         return True
     for pulls in (templates.find_pulls(task.dag, value) for value in values if task.dag):
         if source_id in pulls.task_ids or not pulls.is_complete:
             return True
-    operator_class = effective.get_operator_class(task)
-    if task.operator_name == "@task.stub" or operator_class.__module__ in _PROGRAM_MODULES:
-        return True  # Its code is in another language.
-    return any(
+    return is_program(task) or any(
         summary.unread_modules
         or summary.names & code.XCOM_NAMES
         or (summary.pulled and source_id in summary.names | summary.pulled)
         for summary in summarize_task_code(task)
     )
+
+
+def is_program(task: Operator) -> bool:
+    """Return whether the code of a task is in another language."""
+    modules = {cls.__module__ for cls in effective.get_operator_class(task).__mro__}
+    return task.operator_name == "@task.stub" or not modules.isdisjoint(_PROGRAM_MODULES)
 
 
 def summarize_task_code(task: Operator) -> tuple[code.CodeSummary, code.CodeSummary]:

@@ -14,9 +14,13 @@ class PlainContent(Content):
 
     def start_next_round(self, state: RequestState, verdict: Revised) -> RequestState:
         """Return *state* with the question of the next round."""
+        from airflow_handoff._kinds.old_inputs import OldInputs
         from airflow_handoff._results.rounds.revisions import Reviser
 
-        return Reviser(self).start_next_round(state, verdict)
+        next_round = Reviser(self).start_next_round(state, verdict)
+        if old_inputs := OldInputs.from_session(self.session):
+            old_inputs.check_revised_question(state, next_round)
+        return next_round
 
     def accept(self, decided: DecidedRequest) -> Step:
         """Store the answer in ``params`` for subclasses and callbacks, as the standard operators do."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, NoReturn, cast
@@ -13,7 +14,9 @@ from pydantic import BaseModel
 from airflow_handoff._arguments import computed_users, enforcement
 from airflow_handoff._kinds.computed import UNSET, Computed, Question
 from airflow_handoff._kinds.content import PlainContent
+from airflow_handoff._request import opening
 from airflow_handoff._request.content import AskAgain, build_revised_question
+from airflow_handoff._request.errors import WiringError
 from airflow_handoff._request.functions import await_result, select_context_values
 from airflow_handoff._request.parsing import arguments
 from airflow_handoff._request.session import RequestSession
@@ -21,7 +24,7 @@ from airflow_handoff._results import hints, shapes
 from airflow_handoff._results.forms import form_secrets
 from airflow_handoff._results.forms.form_models import FilledForm
 from airflow_handoff._results.forms.prefilled import FormModel, list_prefilled_fields
-from airflow_handoff._results.held import HeldResult, ResultChanged, StoredProposal
+from airflow_handoff._results.held import UNREADABLE_ERRORS, HeldResult, ResultChanged, StoredProposal
 from airflow_handoff._schema import keys
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import PATCH_FIELDS, digest
@@ -32,11 +35,12 @@ from airflow_handoff.hitl.presentation.result import ENGLISH, get_correction_fie
 from airflow_handoff.hitl.question import Answer, FormField
 from airflow_handoff.hitl.question import Question as AskedQuestion
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.validation import Refused
+from airflow_handoff.hitl.validation import MAX_REASONS, Refused
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
+    from airflow_handoff._kinds.arrival import ArrivalCheck
     from airflow_handoff._kinds.operators import (
         ApprovalFunctionTask,
         DecoratedTask,
@@ -200,8 +204,32 @@ class ResultRequest(FunctionRequest):
         """Return the request for the function's result, or for the first draft of an earlier attempt."""
         build_state = partial(self._build_result_state, is_new_request=is_new_request)
         if is_new_request and "revise" in self.session.policy.callables:
-            return self._create_reviser().start_first_round(self._compute_question_fields, build_state)
-        return build_state(self._compute_question_fields())
+            state = self._create_reviser().start_first_round(self._compute_question_fields, build_state)
+        else:
+            state = build_state(self._compute_question_fields())
+        proposal = self.held_result.latest_proposal
+        is_asked = is_new_request and state.policy is not opening.APPROVED_BY_RULE
+        if is_asked and proposal and self._is_correctable and self._arrival and not self._has_asked_before():
+            self._arrival.check_proposal(proposal.result)
+        return state
+
+    @property
+    def _is_correctable(self) -> bool:
+        return bool(self.options.edit or self.options.allow_exclude)
+
+    def _has_asked_before(self) -> bool:
+        from airflow_handoff._checks import checks
+
+        return self.session.began_before and checks.continues_request(self.session.context["ti"])
+
+    @cached_property
+    def _arrival(self) -> ArrivalCheck | None:
+        """The check that work gets what is decided, unless the task is outside a Dag."""
+        from airflow_handoff._kinds.arrival import ArrivalCheck
+        from airflow_handoff._kinds.old_inputs import OldInputs
+
+        old_inputs = OldInputs.from_session(self.session)
+        return ArrivalCheck(self.held_result, old_inputs) if old_inputs else None
 
     def _create_reviser(self) -> ResultReviser:
         from airflow_handoff._results.rounds.revisions import ResultReviser
@@ -210,10 +238,19 @@ class ResultRequest(FunctionRequest):
 
     def start_next_round(self, state: RequestState, verdict: Revised) -> RequestState:
         """Return *state* with the draft of the next round."""
+        old_result = None
+        with suppress(*UNREADABLE_ERRORS):  # The revision reports that, if it needs the result.
+            old_result = self.held_result.read_stored_result()
         try:
-            return self._create_reviser().start_next_round(state, verdict)
+            next_round = self._create_reviser().start_next_round(state, verdict)
         except ResultChanged as change:
             self._recompute_and_reopen(state, verdict.answer, f"Asked again: {change.reason}")
+        proposal = self.held_result.latest_proposal
+        if self._arrival and proposal and old_result is not None:
+            self._arrival.check_revised_result(old_result, proposal.result)
+        elif self._arrival:
+            self._arrival.old_inputs.check_revised_question(state, next_round)
+        return next_round
 
     def _compute_question_fields(self) -> dict[str, Any]:
         """Call the function, and return the fields of its :class:`Question`, including the result."""
@@ -252,6 +289,10 @@ class ResultRequest(FunctionRequest):
             )
         body = question_fields.get("body", self.session.arguments.body)
         stored_proposal = self.held_result.store_proposal(result, question_fields.get("before"), body)
+        if self._is_correctable and self._arrival and stored_proposal.shown_result:
+            totals = self._arrival.list_fixed_totals(stored_proposal.proposal)
+            with_totals = stored_proposal.shown_result.model_copy(update={"totals": totals})
+            stored_proposal = replace(stored_proposal, shown_result=with_totals)
         overrides = {name: value for name, value in question_fields.items() if name != "before"}
         if self.options.edit or stored_proposal.proposal.table:
             overrides["form"] = _build_review_form(self.session, question_fields, stored_proposal)
@@ -341,16 +382,17 @@ class ResultRequest(FunctionRequest):
             self._recompute_and_reopen(state, answer, f"Asked again: {change.reason}")
         if release.result is not None and state.result_round < state.round:
             self._recompute_and_reopen(state, answer, _NOT_REVISED_NOTICE)
+        if (
+            answer.respondent is None
+        ):  # An edit of the Dag may have removed the reader of a counted correction.
+            for _, problem in self._find_lost_corrections(state, answer):
+                raise WiringError(problem)
         value = self.held_result.publish_release(state, answer, release)
         if self.options.edit or self.options.row_key:
             self._record_corrections(release)
         return value
 
     def _record_corrections(self, release: Release) -> None:
-        if release.diff or (release.table and release.table.patch.excluded):
-            from airflow_handoff._checks import checks
-
-            checks.fail_for_lost_correction(self.task)
         if release.table is None:  # An empty result has no table that pushes these.
             if self.options.row_key:
                 self.session.records[keys.EXCLUDED] = []
@@ -366,7 +408,35 @@ class ResultRequest(FunctionRequest):
         if self.task.APPROVE not in answer.chosen_options:  # A rejection needs no valid form.
             return ()
         reasons = super().find_answer_errors(state, answer)
-        return reasons or self.held_result.find_approval_errors(state, answer.params_input)
+        reasons = reasons or self.held_result.find_approval_errors(state, answer.params_input)
+        if reasons:
+            return reasons
+        losses = self._find_lost_corrections(state, answer)
+        for _, problem in losses:
+            self.session.log.warning("%s", problem)
+        return [reason for reason, _ in losses[:MAX_REASONS]]
+
+    def _find_lost_corrections(self, state: RequestState, answer: Answer) -> list[tuple[str, str]]:
+        release = self._find_corrected_release(state, answer)
+        if release is None or self._arrival is None:
+            return []
+        return list(self._arrival.find_lost_corrections(state, answer.params_input, release))
+
+    def find_unconfirmed_totals(self, state: RequestState, answer: Answer) -> Mapping[str, str]:
+        """Return the totals that work may read, and that the answer leaves outdated without saying so."""
+        release = self._find_corrected_release(state, answer)
+        if release is None or self._arrival is None:
+            return {}
+        return self._arrival.find_unconfirmed_totals(state, answer, release)
+
+    def _find_corrected_release(self, state: RequestState, answer: Answer) -> Release | None:
+        if self.task.APPROVE not in answer.chosen_options or not (self.held_result.fields or state.table):
+            return None
+        try:
+            release = self.held_result.compute_release(state, answer.params_input)
+        except ResultChanged:  # The request is asked again instead of releasing anything.
+            return None
+        return release if release.corrected_paths else None
 
 
 def _build_review_form(

@@ -82,12 +82,14 @@ def create_state(request_args: RequestArguments, context: Context, *, is_new_req
     dag_params: tuple[str, ...] = ()
     if request_args.form and rules is None:
         dag_params = list_inherited_params(context.get("dag"))
+    attachments = uploads.store_attachments(ti, request_args.attachments)
     state = RequestState(
         approval_key=approval_key,
         kind=request_args.kind,
         question=question,
         defaults=defaults,
-        attachments=uploads.store_attachments(ti, request_args.attachments),
+        attachments=attachments.files,
+        masked_files=attachments.real_hashes,
         try_number=ti.try_number,
         ti_id=str(ti.id),
         deadline=request_args.compute_deadline(),

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Any
 
-from airflow_handoff._results import corrections, display, transport
+from airflow_handoff._results import corrections, display, keys, transport
 from airflow_handoff._results.forms import validated
 from airflow_handoff._results.forms.modelform import describe_exception, to_form_value
 from airflow_handoff._results.tables.table import ResultTable
@@ -26,12 +26,18 @@ class Release:
 
     :param diff: The value of the ``diff`` XCom.
     :param rows: The rows of *table* as a downstream task reads them, by key.
+    :param corrected_paths: The keys that lead to each part that approvers have changed themselves.
+    :param old_fields: The JSON values of the proposed result, with its rows. Empty if nothing is corrected.
+    :param new_fields: Those of *result*.
     """
 
     result: Any
     diff: Mapping[str, Any]
     table: PatchedTable | None
     rows: Mapping[str, Row]
+    corrected_paths: Sequence[tuple[str, ...]] = ()
+    old_fields: Mapping[str, Any] = field(default_factory=dict)
+    new_fields: Mapping[str, Any] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, eq=False)
@@ -67,26 +73,27 @@ class PendingResult:
             received_result = _read_back(corrected_result, rows, patched_table)
 
         new_values = self._get_form_values(received_result)
-        for key, value in corrections.select_entered_values(self.result, values, self.fields).items():
-            value_type = resolve_field_type(form[to_field_name(key)])
-            if corrections.is_rounded(value, new_values.get(key)):
-                raise ValueError(f"field {key!r} cannot hold {value!r} exactly.")
-            if corrections.is_lost(value_type, old_values.get(key), value, new_values.get(key)):
-                raise ValueError(
-                    f"field {key!r}: the correction would be lost, because the old value is put back."
-                )
-            if change := validated.find_change(old_values.get(key), value, new_values.get(key), (key,)):
-                shown_value = mask_passwords(new_values.get(key), form[to_field_name(key)].schema)
-                reason = validated.describe_change(change, secrets.redact_in_task({key: shown_value}))
-                raise ValueError(f"field {change.name!r}: {reason}")
+        entered_values = corrections.select_entered_values(self.result, values, self.fields)
+        _verify_entered_values(form, entered_values, old_values, new_values)
         new_fields = serialize_fields(received_result, self.table)
         changed_keys = [key for key in old_fields | new_fields if old_fields.get(key) != new_fields.get(key)]
         diff = build_diff(old_fields, new_fields, changed_keys)
+        paths: list[tuple[str, ...]] = [()] if changed_keys else []
+        if display.has_form_field_per_key(self.result, self.fields):
+            entered_keys = [key for key, value in entered_values.items() if value != old_values.get(key)]
+            changes = {key: new_fields.get(key) for key in entered_keys}
+            paths = list(_iter_changed_paths(self.result, old_fields, changes))
         if patched_table is None:
-            return Release(corrected_result, diff, table=None, rows={})
+            return Release(corrected_result, diff, None, {}, paths, old_fields, new_fields)
+        table = patched_table.table
         released_rows = patched_table.verify_released_rows(rows, corrected_result, received_result)
-        diff = _merge_row_diffs(diff, patched_table.build_row_diffs(released_rows), patched_table.table)
-        return Release(corrected_result, diff, patched_table, released_rows)
+        diff = _merge_row_diffs(diff, patched_table.build_row_diffs(released_rows), table)
+        if patched_table.patch != Patch():
+            paths.append(() if table.field is None else (table.field,))
+        if table.field is not None:
+            old_fields[table.field] = list(table.rows.json)
+            new_fields[table.field] = list(released_rows.values())
+        return Release(corrected_result, diff, patched_table, released_rows, paths, old_fields, new_fields)
 
     def _patch_table(self, values: Mapping[str, Any]) -> PatchedTable | None:
         if self.table is None or self.review is None:
@@ -125,6 +132,27 @@ class PendingResult:
         return corrections.get_form_values(result, self.fields, self.table.field if self.table else None)
 
 
+def _verify_entered_values(
+    form: Mapping[str, FormField],
+    entered_values: Mapping[str, Any],
+    old_values: Mapping[str, Any],
+    new_values: Mapping[str, Any],
+) -> None:
+    """Raise ``ValueError`` if the result's class has lost or changed a correction."""
+    for key, value in entered_values.items():
+        value_type = resolve_field_type(form[to_field_name(key)])
+        if corrections.is_rounded(value, new_values.get(key)):
+            raise ValueError(f"field {key!r} cannot hold {value!r} exactly.")
+        if corrections.is_lost(value_type, old_values.get(key), value, new_values.get(key)):
+            raise ValueError(
+                f"field {key!r}: the correction would be lost, because the old value is put back."
+            )
+        if change := validated.find_change(old_values.get(key), value, new_values.get(key), (key,)):
+            shown_value = mask_passwords(new_values.get(key), form[to_field_name(key)].schema)
+            reason = validated.describe_change(change, secrets.redact_in_task({key: shown_value}))
+            raise ValueError(f"field {change.name!r}: {reason}")
+
+
 def serialize_fields(result: Any, table: ResultTable | None) -> dict[str, Any]:
     """Return the JSON value of each field, apart from the table."""
     if table is not None and table.field is None:
@@ -133,18 +161,38 @@ def serialize_fields(result: Any, table: ResultTable | None) -> dict[str, Any]:
     return json_result if isinstance(json_result, dict) else {display.VALUE_FIELD: json_result}
 
 
+def serialize_with_rows(result: Any, table: ResultTable | None) -> dict[str, Any]:
+    """Return the JSON value of each field."""
+    fields = serialize_fields(result, table)
+    return fields if table is None or table.field is None else {**fields, table.field: list(table.rows.json)}
+
+
+def _iter_changed_paths(
+    record: Any, old: Mapping[str, Any], new: Mapping[str, Any]
+) -> Iterator[tuple[str, ...]]:
+    """Yield the keys in *new* that differ, also inside dictionaries, which derive no key from another."""
+    for key, value in new.items():
+        part = keys.get_field_values(record).get(key)
+        old_value = old.get(key)
+        are_records = isinstance(part, Mapping) and isinstance(value, dict) and isinstance(old_value, dict)
+        if are_records and value.keys() == old[key].keys():
+            yield from ((key, *path) for path in _iter_changed_paths(part, old[key], value))
+        elif value != old_value:
+            yield (key,)
+
+
 def _read_back(corrected_result: Any, rows: Any, patched_table: PatchedTable | None) -> Any:
     """Return a corrected result as a task reads it. Airflow's serializer is too slow to pass every row."""
     label = "the corrected result"
     if patched_table is None or is_frame(rows):
         return transport.read_back_and_verify(corrected_result, label)
-    field = patched_table.table.field
-    if field is None:
+    name = patched_table.table.field
+    if name is None:
         return patched_table.read_back(rows)
     if isinstance(corrected_result, Mapping):
         return {
-            **transport.read_back_and_verify({**corrected_result, field: []}, label),
-            field: patched_table.read_back(rows),
+            **transport.read_back_and_verify({**corrected_result, name: []}, label),
+            name: patched_table.read_back(rows),
         }
     # A model or a dataclass can change any of its rows.
     return transport.read_back_and_verify(corrected_result, label)

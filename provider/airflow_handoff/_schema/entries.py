@@ -262,6 +262,7 @@ class Answer(Decision, Receipt):
     :param params_input: The submitted values. Up to 0.8, their secrets were not masked.
     :param encrypted: The real values, if any was masked and Airflow has a Fernet key.
     :param final: For a rejection before the last round, whether it is final. Otherwise it requests changes.
+    :param kept_totals: The outdated totals that the user has confirmed.
     :param delegators: The members of groups for whom this assignee's own approval may stand in.
     :param changed: For a vote, the old and new value of each corrected form field.
     :param changes: The corrections, cell by cell. If there are many, they are in *changes_file*.
@@ -276,6 +277,7 @@ class Answer(Decision, Receipt):
     encrypted: str | None = None
     comment: str | None = None
     final: bool | None = None
+    kept_totals: list[str] = Field(default_factory=list)
     level: int | None = None
     on_behalf_of: User | None = None
     delegators: list[User] = Field(default_factory=list)

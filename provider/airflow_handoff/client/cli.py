@@ -24,6 +24,7 @@ from airflow_handoff.client.errors import (
 from airflow_handoff.client.profile import extract_user_id, resolve_connection
 from airflow_handoff.client.reference import RequestRef
 from airflow_handoff.client.request import Request, RequestTracker
+from airflow_handoff.hitl import KEEP_TOTALS_KEY
 from airflow_handoff.hitl.fields import command_line, resolve_schema_type
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -422,6 +423,8 @@ def _add_row_options(command: click.Command) -> click.Command:
         nargs = len(metavar.split())
         text = f"{description} {shared_help}"
         command.params.append(click.Option([name], metavar=metavar, nargs=nargs, multiple=True, help=text))
+    text = "Confirm that a total stays, although the rows now have another sum. Can be repeated."
+    command.params.append(click.Option(["--keep-total"], metavar="NAME", multiple=True, help=text))
     return command
 
 
@@ -473,6 +476,7 @@ def _build_decision_command(name: str, approved: bool, verb: str, example: str) 
         change: tuple[tuple[str, str], ...] = (),
         exclude: tuple[tuple[str, str], ...] = (),
         include: tuple[str, ...] = (),
+        keep_total: tuple[str, ...] = (),
         final: bool = False,
     ) -> None:
         raw_values = _split_assignments(assignments)
@@ -486,13 +490,14 @@ def _build_decision_command(name: str, approved: bool, verb: str, example: str) 
         answer_options: dict[str, Any] = {"comment": comment, "try_number": try_number, "digest": digest}
         if final:
             answer_options["final"] = True
+        confirmation = {KEEP_TOTALS_KEY: list(keep_total)} if keep_total else {}
         with create_client(connection) as client:
             if approval_key is None:
                 if (dag_id, map_index, iteration) != (None, None, None):
                     raise InvalidUse("--dag-id, --map-index and --iteration can only be used with RUN KEY.")
                 ref = RequestRef.parse(run_id)
                 request = _fetch_request(client, ref) if raw_values else None
-                values = _parse_form_values(client, raw_values, request)
+                values = _parse_form_values(client, raw_values, request) | confirmation
                 if any(row_options.values()):
                     result = client.run(
                         corrections.approve_with_corrections(
@@ -511,7 +516,8 @@ def _build_decision_command(name: str, approved: bool, verb: str, example: str) 
                 request = None
                 if raw_values:
                     request = client.run(calls.find_request_by_key(run_id, approval_key, **task_selector))
-                answer_options |= {"data": _parse_form_values(client, raw_values, request), **task_selector}
+                values = _parse_form_values(client, raw_values, request) | confirmation
+                answer_options |= {"data": values, **task_selector}
                 result = client.run(calls.decide_by_key(run_id, approval_key, approved, **answer_options))
                 target = f"{approval_key} in run {run_id}"
         outcome = "Approved" if approved else "Rejected"

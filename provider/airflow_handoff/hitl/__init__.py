@@ -6,3 +6,5 @@ CALLBACK_ID = "handoff:callback"
 PATCH_FIELDS = ("row_changes", "excluded_rows")
 #: Sent with the form fields of a rejection that must not start another round.
 FINAL_KEY = "handoff:final"
+#: Sent with those of an approval: the names of the outdated totals that the approver leaves as they are.
+KEEP_TOTALS_KEY = "handoff:keep_totals"

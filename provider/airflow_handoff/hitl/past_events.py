@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, Literal
 
+from airflow_handoff.hitl import KEEP_TOTALS_KEY
 from airflow_handoff.hitl.digest import V2_PREFIX
 from airflow_handoff.hitl.question import COMMENT, FINAL_KEY, REJECT, Answer, Respondent
 from airflow_handoff.hitl.state import Delegation, RequestState
@@ -107,6 +108,8 @@ class PastEvent:
             params_input[COMMENT] = answer.comment
         if answer.final:
             params_input[FINAL_KEY] = True
+        if answer.kept_totals:
+            params_input[KEEP_TOTALS_KEY] = list(answer.kept_totals)
         return {
             "chosen_options": list(answer.chosen_options),
             "params_input": params_input,

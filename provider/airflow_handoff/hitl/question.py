@@ -107,6 +107,7 @@ class Answer(BaseModel):
     :param respondent: The user who answered, or ``None`` if defaults were applied on timeout.
     :param channel: How the answer was submitted, for example ``page`` or ``cli``.
     :param final: Whether it is a rejection that declines the remaining rounds of ``revise``.
+    :param kept_totals: The totals that the user has confirmed, although their rows have another sum.
     :param timedout: Whether the request timed out. This and the following fields are set only in task
         results.
     :param outcome: For example ``approved``, ``rejected`` or ``timed_out``.
@@ -124,6 +125,7 @@ class Answer(BaseModel):
     comment: str | None = None
     channel: str | None = Field(None, validation_alias=AliasChoices("channel", "door"))
     final: bool = False
+    kept_totals: tuple[str, ...] = ()
     # Result-only fields are not stored with an answer.
     timedout: bool = Field(default=False, exclude=True)
     outcome: str | None = Field(default=None, exclude=True)
@@ -140,7 +142,7 @@ class Answer(BaseModel):
         return fields
 
     def _list_unused_fields(self) -> tuple[str, ...]:
-        return () if self.final else ("final",)
+        return tuple(name for name in ("final", "kept_totals") if not getattr(self, name))
 
     @property
     def approved(self) -> bool:

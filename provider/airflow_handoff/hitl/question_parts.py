@@ -11,7 +11,7 @@ from typing import Any
 
 import jsonschema
 
-from airflow_handoff.hitl import FINAL_KEY
+from airflow_handoff.hitl import FINAL_KEY, KEEP_TOTALS_KEY
 
 #: The longest body that a page displays.
 MAX_BODY_CHARS = 200_000
@@ -27,7 +27,7 @@ RESUMES_KEY = "handoff:resumes"
 #: Another such flag, for whether the API server runs the start check. Servers up to 0.11 do not send it.
 CHECKS_STARTS_KEY = "handoff:checks_starts"
 #: Names that no form field can have, because the Airflow UI and Handoff's endpoints use them.
-FORBIDDEN_FIELDS = frozenset({"_options", SEEN_KEY, RESUMES_KEY, FINAL_KEY})
+FORBIDDEN_FIELDS = frozenset({"_options", SEEN_KEY, RESUMES_KEY, FINAL_KEY, KEEP_TOTALS_KEY})
 MAX_COMMENT_CHARS = 4_096
 MAX_DEPTH = 32
 #: The integer range of MessagePack. A larger number in an answer crashes Airflow's supervisor.

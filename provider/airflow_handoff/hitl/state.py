@@ -66,12 +66,17 @@ class _FrozenModel(BaseModel):
 
 
 class InvalidAnswer(_FrozenModel):
-    """An answer that failed validation in the task, with one message per error."""
+    """An answer that failed validation in the task, with one message per error.
+
+    :param totals: The outdated totals that it has not confirmed, one for each reason. Such an answer does not
+        count toward :data:`MAX_INVALID_ANSWERS`.
+    """
 
     reasons: tuple[str, ...]
     chosen_options: tuple[str, ...] = ()
     respondent: Respondent | None = None
     at: datetime | None = None
+    totals: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         name = self.respondent.name if self.respondent else "unknown user"
@@ -301,6 +306,25 @@ class AttachedFields(_FrozenModel):
     placeholders: dict[str, str]
 
 
+class StatedTotal(_FrozenModel):
+    """A number in a result that equals the sum of a column.
+
+    :param path: The keys that lead to it. *rows_path* leads to the rows.
+    :param value: Its value before any correction.
+    :param columns: The columns that have this sum.
+    """
+
+    path: tuple[str, ...]
+    value: str
+    rows_path: tuple[str, ...]
+    columns: tuple[str, ...]
+
+    @property
+    def name(self) -> str:
+        """The name by which an answer confirms it."""
+        return ".".join(self.path)
+
+
 class ShownResult(_FrozenModel):
     """The result that an approval releases, as approvers see it.
 
@@ -320,6 +344,7 @@ class ShownResult(_FrozenModel):
     :param attached: The fields that are in an attachment, because they are too large for *value*.
     :param proposed_value: *value* before any correction, if it has changed since, and either has asterisks.
     :param comparison: How the fields differ from those of ``before``, as the JSON of a ``FieldComparison``.
+    :param totals: The totals that work may read and nothing recalculates. The task also checks any others.
     """
 
     value: str | None = None
@@ -336,6 +361,7 @@ class ShownResult(_FrozenModel):
     attached: AttachedFields | None = None
     proposed_value: str | None = None
     comparison: str | None = None
+    totals: tuple[StatedTotal, ...] = ()
 
     @property
     def is_correctable(self) -> bool:
@@ -383,6 +409,7 @@ class RequestState(_FrozenModel):
     :param result: That result, for display. Requests from before 0.3 have only their body.
     :param masked_form: The initial or revised form values in which the task has masked a secret, as JSON.
     :param masked_texts: The shown and the real text of the subject or body, if the task has masked a secret.
+    :param masked_files: For the SHA-256 of an attached text with a masked secret, that of the real text.
     :param result_round: The round in which that result was stored. Before 0.3, no revision replaced it.
     :param asked_again: Why this question replaces one that has been answered. The digest does not cover it.
     :param ti_id: The task instance ID, which changes with each attempt.
@@ -436,6 +463,7 @@ class RequestState(_FrozenModel):
     result: ShownResult | None = None
     masked_form: str | None = None
     masked_texts: dict[str, tuple[str, str]] = Field(default_factory=dict)
+    masked_files: dict[str, str] = Field(default_factory=dict)
     result_round: int = 1
     asked_again: str | None = None
     try_number: int = 1
@@ -621,7 +649,12 @@ class RequestState(_FrozenModel):
             files.append(table.proposed)
             if table.before is not None:
                 files.append(table.before)
-        return digests.hash_content(question, self.held, [(file.name, file.sha256) for file in files])
+        hashes = [(file.name, self.get_real_hash(file)) for file in files]
+        return digests.hash_content(question, self.held, hashes)
+
+    def get_real_hash(self, file: File) -> str:
+        """Return the SHA-256 of a file without its masks. Which secrets a process knows changes no digest."""
+        return self.masked_files.get(file.sha256, file.sha256)
 
     def add_event(self, event: TraceEvent) -> RequestState:
         """Return a copy with *event* appended."""

@@ -74,6 +74,7 @@ class TaskRules(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     :param explained_joins: The downstream tasks whose trigger rule may be there for a reason that the
         serialized Dag does not show: ``default_args``, ``skip_if`` or a short circuit.
     :param counted_tasks: The approvals that a summary names. Without any, it counts its parents.
+    :param keeps_totals: Whether the task silences ``uncorrected-input``, so that no total needs confirming.
     :param may_have_quorum: Whether one vote may not be enough.
     :param has_choice: Whether there are known to be several options.
     :param payload_schema: The literal schema of a callback, as JSON.
@@ -90,6 +91,7 @@ class TaskRules(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     intended_joins: tuple[str, ...] = ()
     explained_joins: tuple[str, ...] = ()
     counted_tasks: tuple[str, ...] = ()
+    keeps_totals: bool = False
     approval_key: str | None = None
     fail_on_reject: bool = False
     ignore_downstream_trigger_rules: bool = False

@@ -93,9 +93,11 @@ def restore_invalid_answers(state: RequestState, invalid_answers: tuple[InvalidA
     return state.model_copy(update={"refused": invalid_answers})
 
 
-def replace_attachments(state: RequestState, attachments: tuple[File, ...]) -> RequestState:
+def replace_attachments(
+    state: RequestState, attachments: tuple[File, ...], masked_files: dict[str, str]
+) -> RequestState:
     """Replace the attachments. The digest changes with the next question."""
-    return state.model_copy(update={"attachments": attachments})
+    return state.model_copy(update={"attachments": attachments, "masked_files": masked_files})
 
 
 def adopt_revised_result(state: RequestState, revised: RequestState, question: Question) -> RequestState:

@@ -10,7 +10,7 @@ from typing import Any, Literal
 import msgspec
 
 from airflow_handoff._utils.text import abbreviate_names, shorten_text
-from airflow_handoff.hitl import CALLBACK_ID, approvers
+from airflow_handoff.hitl import CALLBACK_ID, KEEP_TOTALS_KEY, approvers
 from airflow_handoff.hitl.question import (
     COMMENT,
     FINAL_KEY,
@@ -44,11 +44,13 @@ class Refused(msgspec.Struct, frozen=True):
     :param cause: ``answer`` if it is invalid, ``voted`` for a duplicate vote, or why the user is
         ineligible.
     :param answer: The submitted answer, if it should be recorded.
+    :param totals: The outdated totals that the user must confirm, if those are the reasons.
     """
 
     reasons: tuple[str, ...]
     cause: RefusalCause = "answer"
     answer: Answer | None = None
+    totals: tuple[str, ...] = ()
 
 
 Verdict = Accepted | Refused
@@ -62,6 +64,7 @@ def validate_answer(state: RequestState, answer: Answer) -> Verdict:
     question = state.question
     fields, comment = _split_comment(question, answer)
     final = fields.pop(FINAL_KEY, answer.final)
+    kept_totals = fields.pop(KEEP_TOTALS_KEY, answer.kept_totals)
     form = {**_build_undeclared_fields(state, answer, fields), **question.form}
     is_rejection = state.kind == "approval" and answer.chosen_options == (REJECT,)
     # The endpoint has measured the bytes that were sent, which can be fewer than after re-encoding.
@@ -70,6 +73,7 @@ def validate_answer(state: RequestState, answer: Answer) -> Verdict:
     )
     errors = _find_option_errors(question, answer.chosen_options)
     errors = chain(errors, _find_final_errors(state, final, is_rejection=is_rejection))
+    errors = chain(errors, _find_kept_total_errors(state, kept_totals))
     if comment is not None and COMMENT not in question.form:
         errors = chain(errors, _find_comment_errors(comment))
     errors = chain(
@@ -92,6 +96,7 @@ def validate_answer(state: RequestState, answer: Answer) -> Verdict:
         values[name] = normalize_value(form[name], value) if name in question.form else value
     # In the last round, and without revise, every rejection is final and needs no flag.
     updates = {"params_input": values, "comment": comment or None, "final": final and state.rounds_left > 0}
+    updates["kept_totals"] = () if is_rejection else tuple(dict.fromkeys(kept_totals))
     return Accepted(answer.model_copy(update=updates))
 
 
@@ -160,6 +165,17 @@ def _find_final_errors(state: RequestState, final: object, *, is_rejection: bool
             '"final" is not available, because a worker with an earlier release of Handoff opened this '
             "request. Without it, a rejection starts another round."
         )
+
+
+def _find_kept_total_errors(state: RequestState, names: object) -> Iterator[str]:
+    if not isinstance(names, list | tuple) or not all(isinstance(name, str) for name in names):
+        yield '"keep_totals" must be a list of names.'
+        return
+    if names and state.result is None:
+        yield '"keep_totals" applies only to a result of @task.approval.'
+    if sum(map(len, names)) > MAX_COMMENT_CHARS:
+        yield f'"keep_totals" must have at most {MAX_COMMENT_CHARS} characters.'
+    yield from (f'"keep_totals" {problem}.' for problem in find_json_problems(names))
 
 
 def _find_comment_errors(comment: object) -> Iterator[str]:

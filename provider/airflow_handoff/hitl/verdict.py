@@ -159,7 +159,7 @@ def apply_decision(state: RequestState, decision: Decision, now: datetime) -> Re
     match decision:
         case Refused():
             answer = decision.answer or Answer(chosen_options=())
-            state = _apply_refusal(state, decision.reasons, answer)
+            state = _apply_refusal(state, decision, answer)
             return _add_trace_event(state, "refused", "in_task", answer.responded_at or now)
         case Counted():
             vote = decision.vote
@@ -185,12 +185,16 @@ def _add_trace_event(
     return state.add_event(TraceEvent(at=timestamp, name=name, detail=str(detail)))
 
 
-def _apply_refusal(state: RequestState, reasons: tuple[str, ...], answer: Answer) -> RequestState:
+def _apply_refusal(state: RequestState, refusal: Refused, answer: Answer) -> RequestState:
     respondent = answer.respondent
     # Airflow 3.1 and 3.2 accept any string. Storing an unserializable one would fail the task.
     options = tuple(text[:200] for text in answer.chosen_options[:20] if not find_json_problems(text))
     invalid = InvalidAnswer(
-        reasons=reasons, chosen_options=options, respondent=respondent, at=answer.responded_at
+        reasons=refusal.reasons,
+        chosen_options=options,
+        respondent=respondent,
+        at=answer.responded_at,
+        totals=refusal.totals,
     )
     updates: dict[str, Any] = {"refused": (*state.refused, invalid)}
     if respondent is not None:  # Notify the respondent that the request is pending again.

@@ -156,7 +156,7 @@ class RunningOperator(ParsedOperator):
             from airflow_handoff._checks import checks
 
             if not self._execution.is_resumed:
-                checks.fail_for_errors(self)
+                checks.fail_for_errors(self, context["ti"])
             checks.log_findings(self)
         request_args = self._build_request_arguments(context)
         session = RequestSession(request_args, self, context, self._execution.resumed_state, extra_kwargs)

@@ -65,6 +65,9 @@ class _AnswerBody(BaseModel, extra="forbid"):
     final: StrictBool = Field(
         default=False, description="With a rejection, ends the review instead of starting another round."
     )
+    keep_totals: list[StrictStr] = Field(
+        default_factory=list, description="The totals that stay, although the rows now have another sum."
+    )
     digest: StrictStr | None = Field(
         None, max_length=128, description="The expected question digest. A mismatch returns 409."
     )

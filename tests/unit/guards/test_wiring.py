@@ -9,7 +9,6 @@ import time_machine
 from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import DAG, Asset, TaskGroup, task, task_group
 from dev.harness import SUSPENDED, TIMEOUT, build_event, mock_supervisor
-from pydantic import BaseModel, computed_field
 from tests.unit.guards.dags import ONE, ask, ask_each, each, parsed, review_each, step
 
 from airflow_handoff.exceptions import InvalidQuestion
@@ -197,65 +196,19 @@ def add_correction(add_more=lambda result: None, **arguments):
     return payment
 
 
-def add_input_beside_a_reader(**arguments):
-    amount = step("total")
-    result = add_review(amount, **arguments)
-    result >> pay(amount)
-    pay.override(task_id="book")(result)
-
-
-def add_puller(function, add_reader=False):
+def add_puller(function):
     result = add_review(step("total"))
     result >> task(task_id="pay")(function)()
-    if add_reader:
-        pay.override(task_id="book")(result)
-
-
-def review_invoice(*inputs, hint=dict):
-    def review(*inputs) -> hint:
-        return hint(to="Mira", amount=420)
-
-    review.__annotations__["return"] = hint
-    return task.approval(task_id="ask", edit=["amount"])(review)(*inputs)
-
-
-def review_batch(*inputs, **arguments):
-    def review(*inputs):
-        return {"batch": 7, "note": "", "invoices": [{"id": 1, "amount": 420}]}
-
-    return task.approval(task_id="ask", row_key="invoices.id", **arguments)(review)(*inputs)
-
-
-class Invoice(BaseModel):
-    to: str
-    amount: int
-
-    @computed_field
-    def gross(self) -> int:
-        return 2 * self.amount
 
 
 LOST = {
-    "only a fixed key is read": lambda: pay(review_invoice()["to"]),
-    "the input and a fixed key": lambda: pay([total := step("total"), review_invoice(total)["to"]]),
-    "a key beside a corrected table": lambda: pay(review_batch(edit=["invoices.amount"])["batch"]),
-    "a key beside excluded rows": lambda: pay(review_batch(allow_exclude=True)["batch"]),
-    "a fixed table beside a corrected key": lambda: pay(review_batch(edit=["note"])["invoices"]),
-    "a fixed key of a draft": lambda: pay(review_batch(edit="note", revise=lambda context, text: 1)["batch"]),
-    "the input of a revised result": lambda: (
-        task.approval(task_id="ask", revise=lambda context, text: 1)(lambda x: x)(total := step("total"))
-        >> pay(total)
-    ),
     "the input is pulled": lambda: add_puller(lambda ti: ti.xcom_pull(task_ids="total")["amount"]),
-    "the input is pulled beside a reader": lambda: add_puller(lambda ti: ti.xcom_pull("total"), True),
     "nothing reads it": add_correction,
     "work behind a request": lambda: add_review() >> ask("second") >> pay(),
     "only the comment is read": lambda: pay(add_review()["comment"]),
     "a task beside it pulls it": lambda: add_correction(
         lambda result: task(task_id="beside")(lambda ti: ti.xcom_pull("ask"))()
     ),
-    "input beside a reader": add_input_beside_a_reader,
-    "input beside outlets": lambda: add_input_beside_a_reader(outlets=[Asset("labels")]),
     "mapped": lambda: task.approval(task_id="ask", edit=True)(lambda x: x).expand(x=[420]) >> pay(),
     "exclusion": lambda: add_review(edit=False, row_key="id", allow_exclude=True) >> pay(),
 }
@@ -271,8 +224,8 @@ def test_nobody_is_asked_for_a_correction_that_would_be_lost(driver, name):
     )
 
 
-@pytest.mark.parametrize(("value", "state"), [(399, "failed"), (420, "success")])
-def test_pending_request_fails_only_if_a_correction_is_lost(driver, value, state):
+@pytest.mark.parametrize(("value", "state"), [(399, SUSPENDED), (420, "success")])
+def test_pending_request_accepts_only_what_arrives(driver, value, state):
     pending = start(driver, lambda: ignore_findings(add_correction(), "uncorrected-input"))
     outcome = driver.resume(get_task(add_correction), pending, build_event("Approve", value=value))
     assert (outcome.state, driver.supervisor.xcom("ask")) == (state, None if value == 399 else 420)
@@ -310,30 +263,6 @@ def test_pending_request_fails_only_if_a_correction_is_lost(driver, value, state
 def test_correction_that_can_be_read_is_released(driver, build):
     assert driver.answer(get_task(build), "Approve", value=399).state == "success"
     assert driver.supervisor.xcom("ask") == 399
-
-
-@pytest.mark.parametrize(
-    ("hint", "key"),
-    [(dict, "amount"), (dict, "diff"), (dict, "handoff_diff"), (dict, "handoff"), (Invoice, "gross")],
-)
-def test_key_that_a_correction_can_change_is_a_reader(driver, hint, key):
-    task = get_task(lambda: pay(review_invoice(hint=hint)[key]))
-    assert driver.answer(task, "Approve", amount=399).state == "success"
-
-
-@pytest.mark.parametrize(
-    ("arguments", "key"),
-    [
-        ({"edit": ["invoices.amount"]}, "invoices"),
-        ({"edit": "invoices"}, "invoices"),
-        ({"allow_exclude": True}, "invoices"),
-        ({"allow_exclude": True}, "excluded"),
-        ({"allow_exclude": True}, "handoff_excluded"),
-        ({"allow_exclude": True, "edit": True}, "note"),
-    ],
-)
-def test_key_that_a_change_of_rows_reaches_is_a_reader(driver, arguments, key):
-    assert start(driver, lambda: pay(review_batch(**arguments)[key])).state == SUSPENDED
 
 
 # -- An operator or a function as an argument

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import hashlib
+
 import pytest
+from airflow.sdk import DAG
 from airflow.sdk._shared.secrets_masker import mask_secret
 from dev.process_state import create_process_state, switch_process
 from pydantic import BaseModel, Field, computed_field
@@ -12,6 +15,7 @@ from airflow_handoff.compat.secrets import redact_on_server
 from airflow_handoff.hitl.masking import build_form_masker
 from airflow_handoff.hitl.question import FormField
 from airflow_handoff.hitl.shown_masks import ShownMasks
+from airflow_handoff.operators.hitl import ApprovalOperator
 
 SECRET = "made-up:secret"
 PIN = {"type": "string", "format": "password"}
@@ -176,3 +180,18 @@ def test_asterisks_of_a_draft_are_text_although_another_row_has_a_secret(driver)
         f"***Your*** code: {SECRET}",
         "***Sorry!*** 40 EUR",
     ]
+
+
+def test_known_secret_in_an_attached_string_is_masked(driver):
+    """A name masks nothing, bytes stay as they are, and the digest does not depend on the masks."""
+    text = f"Connect with {SECRET}"
+    attachments = {"plan.txt": text, "password.txt": "none", "plan.bin": text.encode()}
+    with DAG("d"):
+        request = ApprovalOperator(task_id="ask", subject="Go?", attachments=attachments)
+    with switch_process(create_process_state()):
+        unmasked = driver.start(request).handoff
+        mask_secret(SECRET)
+        masked = driver.start(request).handoff
+    hashes = [hashlib.sha256(content.encode()).hexdigest() for content in ("Connect with ***", "none", text)]
+    assert [file["sha256"] for file in masked["attachments"]] == hashes
+    assert (masked["digest"], list(masked["masked_files"])) == (unmasked["digest"], hashes[:1])

@@ -183,7 +183,7 @@ def test_the_own_key_of_a_result_wins(driver, annotation):
     """The records of the decision then have other names."""
     result = {"title": "Fix", "diff": "-a +b", "votes": []}
     request = review(result, annotation, edit=["title"], required_approvals=1)
-    assert read_keys(driver, request, "diff votes", title="Fixed") == ["-a +b", []]
+    assert read_keys(driver, request, "diff votes title", title="Fixed") == ["-a +b", [], "Fixed"]
     xcom = functools.partial(driver.supervisor.xcom, "compute")
     assert (xcom("diff"), xcom("votes")) == ("-a +b", [])
     assert (list(xcom("handoff_diff")), len(xcom("handoff_votes"))) == (["title"], 1)
@@ -343,3 +343,10 @@ def test_a_dictionary_with_an_empty_key_arrives_whole(driver):
     assert read_keys(driver, review(result, dict), "north") == [3]
     assert driver.supervisor.xcom("compute") == result
     assert [driver.supervisor.xcom("compute", name) for name in result] == [3, None, 2]
+
+
+@pytest.mark.compat
+@pytest.mark.parametrize(("arguments", "name"), [({}, "ada"), ({"approve_if": lambda context: True}, None)])
+def test_name_of_the_approver_is_a_key_of_every_result(driver, arguments, name):
+    """The result itself is only the function's value."""
+    assert read_keys(driver, review({"amount": 420}, **arguments), "responded_by_user.name") == [name]

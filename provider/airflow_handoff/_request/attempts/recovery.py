@@ -111,7 +111,7 @@ def evaluate_answer(content: Content, state: RequestState, event: PastEvent) -> 
     decision = event.evaluate(state)
     if decision is None or content.check_answer(state, decision.answer):
         return None
-    return decision
+    return None if content.find_unconfirmed_totals(state, decision.answer) else decision
 
 
 def log_lost_answer(

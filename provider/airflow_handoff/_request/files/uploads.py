@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from airflow_handoff._schema import formats, keys
 from airflow_handoff._schema.file_parts import join_file_parts
-from airflow_handoff.compat import comms, settings
+from airflow_handoff.compat import comms, secrets, settings
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.files import (
     DATABASE_LIMITS,
@@ -40,7 +40,18 @@ class _Attachment(NamedTuple):
     name: str
     label: str
     content: bytes
+    is_text: bool = False
     is_short_text: bool = False
+
+
+class StoredAttachments(NamedTuple):
+    """The attachments of a request.
+
+    :param real_hashes: For the SHA-256 of each text with a masked secret, that of the real text.
+    """
+
+    files: tuple[File, ...]
+    real_hashes: dict[str, str]
 
 
 def push_file(
@@ -74,15 +85,16 @@ def pull_file(ti: RuntimeTaskInstanceProtocol, file: File) -> bytes | None:
     return unpack_content(data, file.sha256)
 
 
-def store_attachments(ti: RuntimeTaskInstanceProtocol, attachments: object) -> tuple[File, ...]:
-    """Read and store the attachments that a Dag has given.
+def store_attachments(ti: RuntimeTaskInstanceProtocol, attachments: object) -> StoredAttachments:
+    """Read and store the attachments that a Dag has given. Known secrets in a string are masked.
 
     :raises InvalidQuestion: If one cannot be read, or they exceed a limit.
     :raises StoreUnavailable: If ``[handoff] files_path`` does not work.
     """
     if attachments is None:
-        return ()
-    loaded = _read_attachments(attachments)
+        return StoredAttachments((), {})
+    real_attachments = _read_attachments(attachments)
+    loaded = list(map(_mask_text, real_attachments))
     has_store = bool(settings.get_text("files_path"))
     if excess := _describe_excess(loaded, OBJECT_LIMITS if has_store else DATABASE_LIMITS):
         if not _describe_excess(loaded, OBJECT_LIMITS):
@@ -91,7 +103,19 @@ def store_attachments(ti: RuntimeTaskInstanceProtocol, attachments: object) -> t
                 f"for a file and {OBJECT_LIMITS.total_bytes // MB} MB in all."
             )
         raise InvalidQuestion(excess)
-    return tuple(_push_attachment(ti, attachment, has_store=has_store) for attachment in loaded)
+    files = tuple(_push_attachment(ti, attachment, has_store=has_store) for attachment in loaded)
+    real_hashes = {
+        file.sha256: File.from_content(real.name, real.content).sha256
+        for file, shown, real in zip(files, loaded, real_attachments, strict=True)
+        if shown.content != real.content
+    }
+    return StoredAttachments(files, real_hashes)
+
+
+def _mask_text(attachment: _Attachment) -> _Attachment:
+    if not attachment.is_text:
+        return attachment
+    return attachment._replace(content=secrets.redact_in_task(attachment.content.decode()).encode())
 
 
 def store_comparison_files(ti: RuntimeTaskInstanceProtocol, texts: Mapping[str, str]) -> tuple[File, ...]:
@@ -154,7 +178,8 @@ def _read_attachments(attachments: object) -> list[_Attachment]:
 def _read_attachment(name: str, source: Any) -> _Attachment:
     if isinstance(source, str):
         is_short = len(source) <= _MAX_SHORT_TEXT_CHARS
-        return _Attachment(name, repr(name), source.encode(errors="replace"), is_short_text=is_short)
+        content = source.encode(errors="replace")
+        return _Attachment(name, repr(name), content, is_text=True, is_short_text=is_short)
     if isinstance(source, bytes | bytearray | memoryview):
         return _Attachment(name, repr(name), bytes(source))
     if not hasattr(source, "open"):

@@ -116,7 +116,7 @@ class Reviser:
             attachments = uploads.store_attachments(
                 self._session.context["ti"], revised_fields["attachments"]
             )
-            state = transitions.replace_attachments(state, attachments)
+            state = transitions.replace_attachments(state, attachments.files, attachments.real_hashes)
         revised_state = self._content.apply_revision(state, revision)
         new_question = revised_state.question
         options = state.question.options

@@ -16,6 +16,7 @@ from airflow_handoff import __version__
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.compat import settings
+from airflow_handoff.hitl import KEEP_TOTALS_KEY
 from airflow_handoff.hitl.delegation import DelegationGrant
 from airflow_handoff.hitl.delivery.callback import Address, Post
 from airflow_handoff.hitl.question import APPROVE, COMMENT, FINAL_KEY, REJECT
@@ -164,6 +165,8 @@ def _build_submission(
         inputs[COMMENT] = body.comment
     if body.final:
         inputs[FINAL_KEY] = True
+    if body.keep_totals:
+        inputs[KEEP_TOTALS_KEY] = body.keep_totals
     return Submission(
         user, chosen_options, inputs, channel, ShownQuestion(digest=body.digest, try_number=body.try_number)
     )

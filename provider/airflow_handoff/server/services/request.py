@@ -16,7 +16,7 @@ from airflow_handoff._store import answers, dags, records
 from airflow_handoff._store.records import SUSPENDED_STATES, RequestRecord, TaskKey
 from airflow_handoff.compat import secrets
 from airflow_handoff.exceptions import HandoffError, UnknownStateVersion
-from airflow_handoff.hitl import approvers, events, replay, votes
+from airflow_handoff.hitl import KEEP_TOTALS_KEY, approvers, events, replay, votes
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.intake import ACCEPTING_PHASES, WOKEN_PHASES, TaskPhase
 from airflow_handoff.hitl.masking import build_form_masker
@@ -354,7 +354,7 @@ class StoredRequest:
             params_input={
                 name: value
                 for name, value in row.params_input.items()
-                if name in (COMMENT, FINAL_KEY, *state.question.form)
+                if name in (COMMENT, FINAL_KEY, KEEP_TOTALS_KEY, *state.question.form)
             },
             respondent=Respondent.from_value(row.responded_by),
         )

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from airflow_handoff._schema import entries
-from airflow_handoff.hitl import PATCH_FIELDS
+from airflow_handoff.hitl import KEEP_TOTALS_KEY, PATCH_FIELDS
 from airflow_handoff.hitl.fields import Formats, display, rendering, resolve_schema_type
 from airflow_handoff.hitl.fields.containers import ListType, Record
 from airflow_handoff.hitl.fields.rendering import Layout
@@ -76,6 +76,7 @@ def build_content(
         values.update(row.params_input)
     values.pop(COMMENT, None)
     values.pop(FINAL_KEY, None)
+    values.pop(KEEP_TOTALS_KEY, None)
     listed_values = {
         name: value for name, value in values.items() if not (has_table and name in PATCH_FIELDS)
     }
@@ -120,7 +121,6 @@ def _build_result_content(
         "has_lone_text": result.has_lone_text(shown_result),
         "repeats_inputs": is_pending and _has_concealed_text(shown_result, state.question.form),
         "too_long": oversized_fields,
-        "not_recalculated": _list_fixed_number_labels(shown_result),
         "calculated": calculated_columns,
         "body": render_markdown(result.get_description(state)),
         "released": render_markdown(
@@ -178,19 +178,6 @@ def _build_body_content(request: StoredRequest, row_body: str | None, *, is_pend
     if state is None and not is_pending:
         body = result.upgrade_row_body(body)
     return {"body": render_markdown(body, limit), "truncated": is_truncated}
-
-
-def _list_fixed_number_labels(shown_result: ShownResult) -> list[str]:
-    """Return the labels of the numbers next to a table that could be taken for its totals, but are fixed."""
-    if not shown_result.table:
-        return []
-    values, types = result.split_into_fields(shown_result, {})
-    kinds = {
-        key: resolve_schema_type(types.get(key), value)
-        for key, value in values.items()
-        if key not in result.list_computed_fields(shown_result)
-    }
-    return [kind.format_label(key) for key, kind in kinds.items() if kind.control == "number"]
 
 
 def _format_calculated_columns(

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import functools
-from typing import Any
+from typing import Any, NamedTuple
 
+from airflow_handoff.hitl import KEEP_TOTALS_KEY
 from airflow_handoff.hitl.fields import display
 from airflow_handoff.hitl.question import FINAL_KEY, Respondent
 from airflow_handoff.hitl.question_parts import get_default_values
+from airflow_handoff.hitl.tables import stated_totals
 from airflow_handoff.hitl.tables.correction import CorrectionText
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.hitl.tables.sums import describe_skipped
@@ -15,6 +17,7 @@ from airflow_handoff.server.pages.request.receipt import describe_released_rows
 from airflow_handoff.server.pages.table import bulk, change_groups, selection, sums, typos
 from airflow_handoff.server.pages.table.index import PatchedRows, TableIndex
 from airflow_handoff.server.pages.unsent.form_input import FormInput
+from airflow_handoff.server.services.answers import totals
 
 
 def build_summary(user_input: FormInput, user: Respondent) -> dict[str, Any]:
@@ -40,10 +43,45 @@ def build_summary(user_input: FormInput, user: Respondent) -> dict[str, Any]:
         and bool(state and state.offers_final_rejection)
         and not is_final,
         "fields": fields,
+        "totals": [] if user_input.rejects else _list_total_questions(user_input),
         "is_changed": is_changed,
         "cancels": cancelled_approvers,
         "hidden": [*form.to_form_fields(), *selection.list_selection_fields(user_input.form_data)],
     }
+
+
+class TotalQuestion(NamedTuple):
+    """A total that the user must correct or confirm."""
+
+    name: str
+    label: str
+    problem: str
+    is_editable: bool
+    is_confirmed: bool
+
+
+def _list_total_questions(user_input: FormInput) -> list[TotalQuestion]:
+    request = user_input.request
+    state = request.state
+    if state is None:
+        return []
+    values = user_input.values | user_input.draft_result.patch.to_form_values(state.question.form)
+    outdated = totals.find_outdated_totals(request.record, state, values)
+    problems = {one.total.name: one.describe(user_input.form.formats) for one in outdated}
+    for name in totals.list_totals_from_task(state):
+        label = stated_totals.format_total_name(name)
+        problems.setdefault(name, f"{label} may no longer equal the sum of the rows")
+    confirmed = user_input.form_data.getlist(KEEP_TOTALS_KEY)
+    return [
+        TotalQuestion(
+            name,
+            stated_totals.format_total_name(name),
+            problem,
+            stated_totals.is_editable(name, state),
+            name in confirmed,
+        )
+        for name, problem in problems.items()
+    ]
 
 
 def _describe_field_changes(user_input: FormInput) -> list[CorrectionText]:

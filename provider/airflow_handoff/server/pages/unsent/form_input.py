@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from airflow_handoff.hitl import PATCH_FIELDS
+from airflow_handoff.hitl import KEEP_TOTALS_KEY, PATCH_FIELDS
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.numbers import format_row_count
 from airflow_handoff.hitl.presentation.result import get_correction_field_names, list_oversized_fields
@@ -32,6 +32,7 @@ from airflow_handoff.server.pages.unsent.unsent_input import (
     read_field_edits,
     read_unsent_input,
 )
+from airflow_handoff.server.services.answers import totals
 from airflow_handoff.server.services.answers.shown_question import ShownQuestion
 from airflow_handoff.server.services.answers.validation import (
     Submission,
@@ -318,7 +319,8 @@ class FormInput:
         is_touched = any(
             control.touched for name, control in self.form.controls.items() if name in edited_names
         )
-        return len(self.options) == 1 and (self.review is not None or is_touched)
+        has_totals = state is not None and not self.rejects and totals.may_need_confirmation(state)
+        return len(self.options) == 1 and (self.review is not None or is_touched or has_totals)
 
 
 def _build_form(
@@ -374,6 +376,8 @@ def build_submission(
     if user_input.review and not user_input.rejects:
         values |= user_input.draft_result.patch.to_form_values(current_request.question.form)
     values |= read_comment_and_flag(form_data)
+    if kept_totals := form_data.getlist(KEEP_TOTALS_KEY):
+        values[KEEP_TOTALS_KEY] = kept_totals
     expected = ShownQuestion(ti_id=form_data.get("ti_id", ""), digest=form_data.get("digest", ""))
     submission = Submission(user, user_input.options, values, channel, expected)
     if user_input.needs_summary and form_data.get("confirmed") != user_input.options[0]:

@@ -11,7 +11,7 @@ from typing import Any
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries, keys
 from airflow_handoff._store import sql
-from airflow_handoff.hitl import PATCH_FIELDS
+from airflow_handoff.hitl import KEEP_TOTALS_KEY, PATCH_FIELDS
 from airflow_handoff.hitl.approvers import find_early_vote, list_assignees_and_delegates
 from airflow_handoff.hitl.delivery.links import build_required_actions_url
 from airflow_handoff.hitl.intake import Intake, decide_intake
@@ -32,7 +32,7 @@ from airflow_handoff.hitl.values import describe_input_errors, describe_schema_e
 from airflow_handoff.hitl.verdict import Counted, Decision, evaluate_event
 from airflow_handoff.hitl.votes import describe_vote_to_voter, explain_unneeded_approval
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.services.answers import own_uploads, shown_question, tables
+from airflow_handoff.server.services.answers import own_uploads, shown_question, tables, totals
 from airflow_handoff.server.services.answers.attachments import AttachmentCheck
 from airflow_handoff.server.services.answers.shown_question import ShownQuestion
 from airflow_handoff.server.services.audit import reading
@@ -126,6 +126,8 @@ def evaluate_answer(access: Access, submission: Submission) -> Decision | None:
     decision = evaluate_event(state, checked_answer, now, admitted=True)
     if isinstance(decision, Refused):
         raise _convert_refusal(decision, state)
+    if isinstance(decision, Accepted | Counted):
+        totals.require_confirmation(request.record, state, decision.answer)
     return decision
 
 
@@ -158,6 +160,8 @@ def copy_as_evaluated(
     values = dict(submission.params_input)
     if not answer.final:  # A request that 0.9.0 opened refuses the flag.
         values.pop(FINAL_KEY, None)
+    if not answer.kept_totals:
+        values.pop(KEEP_TOTALS_KEY, None)
     if request.state.table is not None:
         values |= {name: value for name, value in answer.params_input.items() if name in PATCH_FIELDS}
     return replace(submission, params_input=values)

@@ -16,7 +16,7 @@ from airflow_handoff._store import attempts, audit_log, dags, records, requester
 from airflow_handoff._store.audit_log import AnyLogEntry
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.compat import settings
-from airflow_handoff.hitl import replay
+from airflow_handoff.hitl import KEEP_TOTALS_KEY, replay
 from airflow_handoff.hitl.approvers import Eligible, evaluate_eligibility
 from airflow_handoff.hitl.delivery.slack import is_thread_id
 from airflow_handoff.hitl.files import File
@@ -88,6 +88,8 @@ def build_answer_details(
         details.changed = _mask_changed_fields(decision, mask_values)
     if isinstance(decision, Accepted | Counted):
         _add_recovery_record(details, request, decision)
+        if decision.answer.kept_totals:
+            details.kept_totals = list(decision.answer.kept_totals)
     snapshot = None
     if settings.get_boolean("audit_snapshots"):
         snapshot = _record_answered_values(details, request, values, decision)
@@ -99,6 +101,7 @@ def _select_form_values(state: RequestState | None, values: Mapping[str, Any]) -
     has_comment_field = state is not None and COMMENT in state.question.form
     form_values = dict(values) if has_comment_field else drop_comment(values)
     form_values.pop(FINAL_KEY, None)
+    form_values.pop(KEEP_TOTALS_KEY, None)
     return form_values
 
 

@@ -142,6 +142,7 @@ def _convert_answer(response: Answer, details: entries.Answer) -> PastEvent:
         "params_input": submitted.values,
         "comment": details.comment,
         "final": bool(details.final),
+        "kept_totals": tuple(details.kept_totals),
         "channel": details.channel,
         "digest": details.digest,
         "responded_at": details.responded_at or response.responded_at,
