@@ -3,6 +3,7 @@ package airflowhandoff
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"airflowhandoff/internal/codec"
@@ -23,6 +24,7 @@ type TestInputs struct {
 //
 // Values are encoded and decoded as in a real run. XComs, variables and task state that the function writes can be read
 // back from the Context. Other operations return an error. The Dag, task and run IDs are "test", and can be changed.
+// For a function that asks questions, use [RunTest].
 func NewTestContext(inputs TestInputs) *Context {
 	store := memoryStore{}
 	for task, value := range inputs.XComs {
@@ -101,6 +103,8 @@ func (m memoryStore) handle(request object) (object, error) {
 		key.kind = "CONNECTION"
 	case "MaskSecret", "SetRenderedMapIndex", "UpdateDagRunNote":
 		return nil, nil
+	case "CreateHITLDetailPayload":
+		return nil, errors.New("call the function with RunTest, which answers its questions")
 	default:
 		return nil, fmt.Errorf("the test context does not support %s; use `handoff run` or `handoff test`", name)
 	}

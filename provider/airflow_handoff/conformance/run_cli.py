@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -27,6 +28,12 @@ _FILE = click.Path(path_type=Path, dir_okay=False)
 @click.option("--variable", multiple=True, metavar="KEY=TEXT", help="Define a variable. Repeatable.")
 @click.option("--connection", multiple=True, metavar="ID=JSON", help="Define a connection. Repeatable.")
 @click.option("--asset", multiple=True, metavar="NAME", help="Define an asset. Repeatable.")
+@click.option(
+    "--answer",
+    multiple=True,
+    metavar="OPTION|JSON",
+    help='Answer the next question. An object has "choose", "by" and "form", or "time_out". Repeatable.',
+)
 @click.option("--conf", metavar="JSON", help="The Dag run configuration.")
 @click.option(
     "--start", multiple=True, metavar="KEY=JSON", help="Override a field of the startup details. Repeatable."
@@ -71,6 +78,7 @@ def run(
     variable: tuple[str, ...],
     connection: tuple[str, ...],
     asset: tuple[str, ...],
+    answer: tuple[str, ...],
     conf: str | None,
     start: tuple[str, ...],
     env: tuple[str, ...],
@@ -86,23 +94,28 @@ def run(
     A bundle runs without the files of its project, as on a worker. A Python bundle runs with
     $AIRFLOW_HANDOFF_PYTHON, or else with the interpreter that has built it.
 
-    Exit codes: 0 if the task reported a state; 1 if it did not, does not exist, violated the protocol or
-    differed from the replayed trace; 2 if the program could not be run.
+    As on a worker, the program starts again after each answer. A trace has its last process.
+
+    Exit codes: 0 if the task reported a state; 1 if it did not, does not exist, violated the protocol,
+    refused or did not use an answer, or differed from the replayed trace; 2 if the program could not be run.
 
     \b
     Examples:
       handoff run --task sales.load --xcom 'extract=[1, 2]' --variable region=eu -- ./load
       handoff run --task sales.total --arg rows='[1, 2]' -- ./load
       handoff run --task sales.load --start try_number=2 --start should_retry=true -- ./load
+      handoff run --task sales.pay --answer Approve --answer '{"choose": "OK", "form": {"n": 2}}' -- ./load
       handoff run --task sales.load --trace load.jsonl -- ./load
       handoff run --replay load.jsonl -- ./load
     """
     from airflow_handoff.conformance import trial
+    from airflow_handoff.conformance.answers import ProgramAnswer
     from airflow_handoff.conformance.case import Holdings
     from airflow_handoff.conformance.isolation import prepare_target
 
-    if (task is None) == (replay is None):
-        raise click.UsageError("Specify either --task DAG.TASK or --replay TRACE.")
+    if (task is None) == (replay is None) or (answer and replay):
+        raise click.UsageError("Specify either --task DAG.TASK, with any answers, or --replay TRACE.")
+    answers = [ProgramAnswer.parse(text) for text in answer]
     target = click.get_current_context().with_resource(
         prepare_target(command, parse_assignments(env, "--env"), pass_env, directory)
     )
@@ -134,7 +147,13 @@ def run(
         if conf is not None:
             overrides["conf"] = _parse_json_object(conf, "--conf")
         result = trial.run_single_task(
-            target, task or "", holdings=holdings, changes=overrides, timeout_seconds=limit, on_entry=on_entry
+            target,
+            task or "",
+            holdings=holdings,
+            changes=overrides,
+            answers=answers,
+            timeout_seconds=limit,
+            on_entry=on_entry,
         )
     if trace is not None:
         trial.write_trace(result.record, trace)
@@ -165,6 +184,10 @@ def _print_result(result: Trial) -> None:
     for key, value in (result.record.holdings.get("xcoms") or {}).items():
         click.echo(f"XCom {key}: {json.dumps(value, ensure_ascii=False)}")
     click.echo(f"The task ended: {result.outcome}.")
+    if result.outcome == "awaiting_input" and result.questions and result.is_valid:
+        question = result.questions[-1]
+        option = shlex.quote(question["options"][0])
+        click.echo(f"To answer {question['subject']!r}, add, for example, --answer {option}.")
 
 
 def _dump_result(result: Trial) -> dict[str, Any]:
@@ -175,6 +198,7 @@ def _dump_result(result: Trial) -> dict[str, Any]:
         "report": to_json_value(result.record.report),
         "exit_code": result.record.exit_code,
         "wrong": [*result.record.violations, *result.differences],
+        "asked": to_json_value(list(result.questions)),
         "holdings": to_json_value(result.record.holdings),
         "trace": list(result.record.format_trace()),
     }

@@ -5,13 +5,14 @@ from __future__ import annotations
 import json
 import re
 import subprocess
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from airflow_handoff._utils.suggestions import find_closest_match
 from airflow_handoff.bundles.metadata import parse_manifest
+from airflow_handoff.conformance.answers import AnswerRefused, ProgramAnswer
 from airflow_handoff.conformance.case import Holdings
 from airflow_handoff.conformance.record import Entry, RunRecord, from_json_value
 from airflow_handoff.conformance.runner import Target
@@ -34,11 +35,14 @@ class Trial:
     The result of one run.
 
     :param record: The recorded events.
-    :param differences: For a replay, the requests that differed from the trace.
+    :param differences: For a replay, the requests that differed from the trace. Otherwise, the answer that
+        was refused or not used.
+    :param questions: The questions that the task has asked, in order.
     """
 
     record: RunRecord
     differences: tuple[str, ...] = ()
+    questions: tuple[Mapping[str, Any], ...] = ()
 
     @property
     def outcome(self) -> str:
@@ -122,6 +126,7 @@ def run_single_task(
     *,
     holdings: Holdings,
     changes: Mapping[str, Any] | None = None,
+    answers: Sequence[ProgramAnswer] = (),
     timeout_seconds: float = 300.0,
     on_entry: EntryCallback = lambda _: None,
 ) -> Trial:
@@ -131,21 +136,40 @@ def run_single_task(
     :param task: The task as ``DAG.TASK``. Both IDs may contain dots.
     :param holdings: The supervisor's initial data.
     :param changes: Overrides for the startup details.
-    :param timeout_seconds: The timeout in seconds.
+    :param answers: For its questions, in order. The program starts again after each, and the record is that
+        of its last process.
+    :param timeout_seconds: The timeout of each process, in seconds.
     :param on_entry: Called with each event as it occurs.
     """
     dag_id, task_id = split_task_name(task)
     if "." in task_id:  # Only the program knows which dot separates the IDs.
         dag_id, task_id = (_read_declared_tasks(target) or {}).get(task, (dag_id, task_id))
     stores = Stores(holdings, task_id)
-    supervisor = FakeSupervisor(
-        build_startup_details(task_id, changes, dag_id=dag_id), stores, on_entry=on_entry
-    )
-    record = supervisor.run_program(
-        list(target.command), dict(target.environment), target.directory, timeout_seconds
-    )
-    record.holdings = stores.holdings
-    return Trial(record)
+    changes = dict(changes or {})
+    unused_answers = list(answers)
+    questions: list[Mapping[str, Any]] = []
+    while True:
+        supervisor = FakeSupervisor(
+            build_startup_details(task_id, changes, dag_id=dag_id), stores, on_entry=on_entry
+        )
+        record = supervisor.run_program(
+            list(target.command), dict(target.environment), target.directory, timeout_seconds
+        )
+        record.holdings = stores.holdings
+        report = record.report or {}
+        if report.get("state") != "awaiting_input" or stores.question is None or record.violations:
+            problems = [f"answer {len(questions) + 1} was not used."] if unused_answers else []
+            return Trial(record, tuple(problems), tuple(questions))
+        questions.append(stores.question)
+        if not unused_answers:
+            return Trial(record, (), tuple(questions))
+        try:
+            event = unused_answers.pop(0).build_event(stores.question, report.get("timeout"))
+        except AnswerRefused as refusal:
+            problem = f"the answer to {stores.question['subject']!r} is not accepted: {refusal}"
+            return Trial(record, (problem,), tuple(questions))
+        changes["next_method"] = report["next_method"]
+        changes["next_kwargs"] = {**(report.get("next_kwargs") or {}), "event": event}
 
 
 #: Characters that are valid in JSON strings but that line-based readers treat as line breaks.
