@@ -10,8 +10,8 @@ from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import DAG, BaseOperator, Param, dag, task, task_group
 from airflow.triggers.base import BaseTrigger, TriggerEvent
 
-from airflow_handoff._airflow.dagtest import RunStuck
 from airflow_handoff._airflow.inprocess import DagFileUnreadable
+from airflow_handoff._airflow.testruns import RunStuck
 from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.operators.callback import ExternalCallbackOperator
 from airflow_handoff.operators.hitl import (

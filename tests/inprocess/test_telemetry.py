@@ -77,7 +77,7 @@ def test_a_request_is_one_span(seen: Collector) -> None:
         "answered",
         "resumed",
     ]
-    assert gate.event("voted")["handoff.channel"] == "airflow"
+    assert gate.event("voted")["handoff.channel"] == "answer"
     assert gate.event("answered")["handoff.waited_seconds"] == pytest.approx(14_400, abs=120)
     assert gate.event("escalated")["handoff.level"] == "1"
     assert gate.attributes["airflow.task_id"] == "gate"

@@ -437,11 +437,23 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
     "Tests": (
         Patch(
             "test-runner",
-            ("_airflow.dagfiles", "_airflow.dagtest", "_airflow.inprocess", "testing.programs"),
-            "Patches the `dag.test()` loop, the in-process API server, settings, the check of executors, "
-            "the keys of an `XComArg` and stub execution.",
+            (
+                "_airflow.dagfiles",
+                "_airflow.dagtest",
+                "_airflow.inprocess",
+                "_airflow.testconnections",
+                "_airflow.testserver",
+                "_airflow.testworker",
+                "testing.notifiers",
+                "testing.programs",
+            ),
+            "Patches the task runner's API client, the versions of the execution API, connection lookups, "
+            "settings, the check of executors, the keys of an `XComArg` and stub execution.",
             "Implements the `human` fixture, `handoff test` and `handoff check`.",
-            requires=("airflow.sdk.definitions.dag:_run_task", "airflow.models.dagrun:DagRun.update_state"),
+            requires=(
+                "airflow.sdk.execution_time.supervisor:InProcessTestSupervisor._api_client",
+                "airflow.models.dagrun:DagRun.update_state",
+            ),
             reach="internal",
         ),
     ),

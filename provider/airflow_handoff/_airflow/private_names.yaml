@@ -2,7 +2,8 @@
 # writes it. `handoff doctor` reports those that the code of that module no longer has, and finds imports by itself.
 # tests/unit/compat/test_private_names.py finds the names in the source, and says what to add or remove.
 airflow.dag_processing.dagbag: [_importer_registry, _validate_executor_fields]
-airflow.jobs.scheduler_job_runner: [_AIRFLOW_PROCESS_CONTEXT, _get_num_times_stuck_in_queued, _process_executor_events]
+airflow.jobs.scheduler_job_runner:
+  [_AIRFLOW_PROCESS_CONTEXT, _get_num_times_stuck_in_queued, _process_executor_events, _verify_integrity_if_dag_changed]
 airflow.models.dag: [_dag_display_property_value]
 airflow.models.variable: [_val]
 airflow.providers.smtp.hooks.smtp: [_smtp_client]
@@ -14,12 +15,13 @@ airflow.sdk.bases.skipmixin: [SkipMixin]
 airflow.sdk.bases.xcom: [_get_xcom_db_ref, _load, _set_xcom_in_db, _store]
 airflow.sdk.coordinators._subprocess: [_build_dag_file_command, _build_execute_task_command, _set_scan_roots]
 airflow.sdk.definitions._internal.templater: [_render_nested_template_fields]
-airflow.sdk.definitions.dag: [_run_task]
 airflow.sdk.definitions.mappedoperator: [_disallow_kwargs_override, _expand_called, _get_specified_expand_input]
 airflow.sdk.definitions.taskgroup: [_expand_input]
 airflow.sdk.execution_time.context: [_get_worker_state_store_backend, _unwrap_external_ref, _wrap_external_ref]
 airflow.sdk.execution_time.coordinator: [_created_coordinators, _queue_to_coordinator]
 airflow.sdk.execution_time.supervisor:
+  - _Client
+  - _api_client
   - _deserialize_request
   - _execution_timeout_enforce_at
   - _execution_timeout_seconds

@@ -290,12 +290,14 @@ def _store_answer(
     return answered_at
 
 
-def _can_bypass_trigger(session: Session, task: Any, trigger_classes: Sequence[str]) -> bool:
-    """Return whether a deferred task can be resumed without waiting for its trigger.
+def has_late_trigger_events() -> bool:
+    """Return whether the event of a bypassed trigger could resume another task. SQLite reuses trigger IDs."""
+    return is_sqlite()
 
-    SQLite reuses trigger IDs, so the trigger's late event would resume another task there.
-    """
-    if session.get_bind().dialect.name == "sqlite" or task.trigger_id is None:
+
+def _can_bypass_trigger(session: Session, task: Any, trigger_classes: Sequence[str]) -> bool:
+    """Return whether a deferred task can be resumed without waiting for its trigger."""
+    if has_late_trigger_events() or task.trigger_id is None:
         return False
     return session.scalar(select(Trigger.classpath).where(Trigger.id == task.trigger_id)) in trigger_classes
 
@@ -326,7 +328,7 @@ def _replace_event(session: Session, task: Any, payload: Mapping[str, Any]) -> N
 
 def can_resume_with_event() -> bool:
     """Return whether :func:`resume_with_event` works with this Airflow version and database."""
-    return HAS_AWAITING_INPUT or not is_sqlite()
+    return HAS_AWAITING_INPUT or not has_late_trigger_events()
 
 
 def resume_with_event(
@@ -354,7 +356,7 @@ def replace_resume_event(record: RequestRecord, event: Mapping[str, Any]) -> boo
 
 def can_resume_deferred_tasks() -> bool:
     """Return whether :func:`store_answers` resumes deferred tasks, so that their triggers can poll slowly."""
-    return not HAS_AWAITING_INPUT and not is_sqlite()
+    return not HAS_AWAITING_INPUT and not has_late_trigger_events()
 
 
 #: Fields of an upsert and the columns they belong to.

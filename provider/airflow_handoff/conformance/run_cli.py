@@ -114,7 +114,9 @@ def run(
     from airflow_handoff.conformance.isolation import prepare_target
 
     if (task is None) == (replay is None) or (answer and replay):
-        raise click.UsageError("Specify either --task DAG.TASK, with any answers, or --replay TRACE.")
+        raise click.UsageError(
+            "Specify either --task DAG.TASK or --replay TRACE. Only --task takes --answer."
+        )
     answers = [ProgramAnswer.parse(text) for text in answer]
     target = click.get_current_context().with_resource(
         prepare_target(command, parse_assignments(env, "--env"), pass_env, directory)

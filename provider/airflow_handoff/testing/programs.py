@@ -28,7 +28,7 @@ class _StubRunner(ExternalRuntimeOperator):
 
 
 def patch_stub_tasks(dag: DAG) -> None:
-    """Patch stub tasks to run their programs, because ``DAG.test`` does not use coordinators."""
+    """Patch stub tasks to run their programs, because a worker in this process has no coordinators."""
     for task in dag.tasks:
         mapped_task: Any = task if task.is_mapped else None
         operator_class = mapped_task.operator_class if mapped_task else type(task)

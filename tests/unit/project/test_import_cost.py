@@ -126,6 +126,7 @@ def test_pytest_plugin_imports_lazily():
     assert tops(modules) <= {"airflow_handoff"}
     assert {name for name in modules if name.startswith("airflow_handoff.")} == {
         "airflow_handoff.testing",
+        "airflow_handoff.testing.inherited",
         "airflow_handoff.testing.plugin",
     }
 

@@ -360,11 +360,7 @@ class Notifications:
                 }
                 try:
                     with limit_duration(timeout_seconds):
-                        if update:
-                            notifier.render_template_fields(context)
-                            notifier.update(context)
-                        else:
-                            await_result(notifier(context))
+                        call_notifier(notifier, context, update=update)
                 except TimeLimitExceeded as error:
                     failure = error
                     self.log.error(
@@ -386,6 +382,15 @@ class Notifications:
                     for name, value in templates.items():
                         setattr(notifier, name, value)
                 yield notifier, failure
+
+
+def call_notifier(notifier: Any, context: Context, *, update: bool) -> None:
+    """Let a notifier send its messages, or update those that it has sent."""
+    if update:
+        notifier.render_template_fields(context)
+        notifier.update(context)
+    else:
+        await_result(notifier(context))
 
 
 def _format_notifier_name(notifier: Any) -> str:
