@@ -1,8 +1,10 @@
 package airflowhandoff
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"airflowhandoff/internal/codec"
 	"airflowhandoff/messages"
@@ -19,7 +21,7 @@ type TestRun[R any] struct {
 // RunTest calls a task function in a unit test, and gives the answers to its questions, in order.
 //
 // As in a real run, the function starts again after each answer. An answer's Params default to the form's initial
-// values, and By to the first assignee. An answer with TimedOut lets the question time out. It is an error if an answer
+// values, By to the first assignee, and At to now. An answer with TimedOut lets the question time out. It is an error if an answer
 // is missing or unused, or has an option, field or user that the question does not. Schemas are not checked.
 func RunTest[R any](inputs TestInputs, function func(*Context) (R, error), answers ...Answer) TestRun[R] {
 	run := TestRun[R]{Context: NewTestContext(inputs)}
@@ -99,8 +101,12 @@ func buildTestEvent(wait messages.AwaitInputTask, question messages.CreateHITLDe
 		}
 		return object{"chosen_options": question.Defaults, "params_input": values, "timedout": true}, nil
 	}
-	if len(answer.Options) != 1 || !slices.Contains(question.Options, answer.Options[0]) {
-		return nil, fmt.Errorf("got %q, but the choice is one of %q", answer.Options, question.Options)
+	isUnknown := func(option string) bool { return !slices.Contains(question.Options, option) }
+	if len(answer.Options) == 0 || slices.ContainsFunc(answer.Options, isUnknown) {
+		return nil, fmt.Errorf("got %q, but the options are %q", answer.Options, question.Options)
+	}
+	if len(answer.Options) > 1 && (question.Multiple == nil || !*question.Multiple) {
+		return nil, fmt.Errorf("got %q, but the question allows only one option", answer.Options)
 	}
 	entered, err := buildForm(answer.Params)
 	if err != nil {
@@ -112,8 +118,8 @@ func buildTestEvent(wait messages.AwaitInputTask, question messages.CreateHITLDe
 		}
 		values[name] = field.(object)["value"]
 	}
-	user, err := findTestUser(question.AssignedUsers, answer.By)
-	return object{"chosen_options": answer.Options, "params_input": values,
+	user, err := findTestUser(question.AssignedUsers, cmp.Or(answer.ByID, answer.By))
+	return object{"chosen_options": answer.Options, "params_input": values, "responded_at": cmp.Or(answer.At, time.Now()),
 		"responded_by_user": object{"id": user.ID, "name": user.Name}}, err
 }
 
@@ -126,8 +132,6 @@ func findTestUser(assignees []messages.HITLUser, name string) (messages.HITLUser
 	if len(assignees) > 0 {
 		return messages.HITLUser{}, fmt.Errorf("%q is not an assignee", name)
 	}
-	if name == "" {
-		name = "somebody"
-	}
+	name = cmp.Or(name, "somebody")
 	return messages.HITLUser{ID: name, Name: name}, nil
 }

@@ -53,6 +53,7 @@ func TestMistakeInTheAnswersIsAnError(t *testing.T) {
 		`got ["Yes"]`:                       {{Options: []string{"Yes"}}},
 		`"eve" is not an assignee`:          {{Options: approve, By: "eve"}},
 		`no field "amuont"`:                 {{Options: approve, Params: object{"amuont": 1}}},
+		"only one option":                   {{Options: []string{"Approve", "Reject"}}},
 		"has no Timeout":                    {{Options: approve}, {TimedOut: true}},
 		"2 answers":                         {{Options: reject}, {Options: reject}},
 	} {
@@ -70,5 +71,15 @@ func TestChangedQuestionIsAskedAgain(t *testing.T) {
 	}, Answer{Options: []string{"OK"}}, Answer{Options: []string{"OK"}})
 	if run.Err != nil || !strings.Contains(run.Asked[1].Body, "Asked again") {
 		t.Fatalf("got %v after %v", run.Err, run.Asked)
+	}
+}
+
+func TestAnswerHasSeveralOptionsAndItsTime(t *testing.T) {
+	given := Answer{Options: []string{"eu", "us"}, ByID: "ada", At: time.Date(2027, 1, 4, 9, 0, 0, 0, time.UTC)}
+	run := RunTest(TestInputs{}, func(ctx *Context) (Answer, error) {
+		return ctx.AskHuman(Question{Subject: "Where?", Options: []string{"eu", "us"}, Multiple: true})
+	}, given)
+	if got := run.Result; run.Err != nil || len(got.Options) != 2 || got.ByID != "ada" || !got.At.Equal(given.At) {
+		t.Fatalf("got %v and %v", got, run.Err)
 	}
 }
