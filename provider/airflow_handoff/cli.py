@@ -25,6 +25,11 @@ COMMANDS: Mapping[str, tuple[str, str, str]] = {
     "answer": ("airflow_handoff.client.cli", "answer", "Answer a request."),
     "approve": ("airflow_handoff.client.cli", "approve", "Approve a request."),
     "reject": ("airflow_handoff.client.cli", "reject", "Reject a request."),
+    "ask-again": (
+        "airflow_handoff.client.ask_again",
+        "ask_again",
+        "Reopen an approval that was not approved.",
+    ),
     "callback": ("airflow_handoff.client.callback", "callback", "Send a callback to a waiting task."),
     "reassign": ("airflow_handoff.client.delegate", "reassign", "Reassign a request to another user."),
     "delegate": ("airflow_handoff.client.delegate", "delegate", "Manage out-of-office delegations."),

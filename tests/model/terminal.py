@@ -9,7 +9,7 @@ import httpx
 from click.testing import CliRunner
 
 from airflow_handoff.cli import handoff
-from airflow_handoff.client import backup, download
+from airflow_handoff.client import ask_again, backup, download
 from airflow_handoff.client import cli as client_cli
 from airflow_handoff.client.client import HandoffClient
 
@@ -33,7 +33,7 @@ def connect_cli(airflow, monkeypatch):
     def create_client(_):
         return HandoffClient("http://airflow.example", transport=httpx.MockTransport(forward))
 
-    for module in (client_cli, download, backup):
+    for module in (client_cli, ask_again, download, backup):
         monkeypatch.setattr(module, "create_client", create_client)
     return lambda *args: CliRunner().invoke(
         handoff, [*map(str, args), "--url=http://airflow.example", "--token=t"]

@@ -366,7 +366,7 @@ def test_stopped_starts_are_counted_and_noted_until_they_run(airflow, monkeypatc
     )
     run.answer("ask", "Reject")
     run.clear("pay")
-    assert run.note("pay").endswith("excludes prepare. To decide again, clear ask with Downstream.")
+    assert run.note("pay").endswith("excludes prepare. To decide again, select Ask again on the page of ask.")
     assert ("pending" in run.note("pay"), "start book. Each" in run.run_note()) == (False, True)
     assert [
         (tags["state"], tags["reason"]) for name, tags in counted if name == "handoff.stopped_starts"

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import re
-
 import pytest
 from airflow.models import DagRun, TaskInstance
 from airflow.models.dag_version import DagVersion
@@ -107,16 +105,14 @@ def test_rejected_item_runs_after_it_is_cleared_and_approved(airflow, form, user
     assert (run.paid, run.state("pay", 0)) == (["eu"], "skipped")
 
 
-def test_the_advice_in_a_rejected_items_note_pays_each_item_once(airflow):
+def test_rejected_item_that_is_cleared_with_its_work_is_paid_once(airflow):
     def build():
         items = invoices()
         ApprovalOperator.partial(task_id="ask").expand(subject=items) >> pay.expand(value=items)
 
     run = Payments(airflow, build)
     answer_all(run, "Reject", "Approve", "Approve")
-    advice = re.search(r"clear map index (\d) of (\w+) and (\w+),.* without Downstream", run.note("pay/0"))
-    index, *task_ids = advice.groups()
-    assert run.clear(*([task_id, int(index)] for task_id in task_ids)).is_success
+    assert run.clear(["ask", 0], ["pay", 0]).is_success
     run.answer("ask", "Approve", index=0)
     assert sorted(run.paid) == ["A", "B", "C"]
 

@@ -317,11 +317,9 @@ def test_rejection_of_one_item_does_not_start_the_join_of_a_pending_one(airflow,
     run = Payments(airflow, lambda: add_mapped_join("all_success", expand, **arguments))
     run.answer("ask", "Approve", index=2)
     run.answer("ask", "Reject", index=0)
-    assert [run.state("pay", index) for index in range(3)] == ["skipped", "failed", "success"]
-    assert "is still pending" in run.note("pay/1")
+    assert run.state("pay") is None
     run.answer("ask", "Approve", index=1)
-    assert run.clear(["pay", 1]).is_success
-    assert run.paid == ["C", "B"]
+    assert (run.state("prepare"), run.paid) == ("skipped", [])
 
 
 def test_rejection_of_one_item_stops_a_join_over_other_items(airflow):
@@ -381,19 +379,14 @@ def add_batch_join(**arguments):
 def test_join_after_a_group_does_not_run_before_all_answers(airflow):
     run = Payments(airflow, lambda: add_group_join(lambda join, items: join(items)))
     run.answer("ask", "Reject", index=0)
-    assert (run.state("pay"), run.paid) == ("failed", [])
-    assert "is still pending" in run.note("pay")
-    for index in (1, 2):
-        run.answer("ask", "Reject", index=index)
-    run.clear("pay")
     assert (run.state("pay"), run.paid) == ("skipped", [])
 
 
-def test_mapped_join_after_a_group_runs_only_for_approved_items(airflow):
+def test_mapped_join_after_a_group_needs_the_shared_step(airflow):
     run = Payments(airflow, lambda: add_group_join(lambda join, items: join.expand(value=items)))
     run.answer("ask", "Approve", index=2)
     run.answer("ask", "Reject", index=0)
-    assert [run.state("pay", index) for index in range(3)] == ["skipped", "failed", "success"]
+    assert [run.state("pay", index) for index in range(3)] == ["skipped"] * 3
 
 
 @pytest.mark.parametrize(

@@ -250,6 +250,13 @@ def fetch_notification_threads(ti: Any) -> dict[str, str]:
     return dict(_fetch_list(ti, Call.THREADS))
 
 
+def fetch_earlier_result(ti: Any, work_ids: list[str]) -> bool | None:
+    """Return whether this item was approved when these tasks began, or ``None`` if that is not known."""
+    reply = comms.pull_from_database(ti, Call.EARLIER_RESULT + encode_json(work_ids))
+    had_result: bool | None = reply["had_result"] if reply else None
+    return had_result
+
+
 def fetch_superseding_run(ti: Any, approval_key: str) -> dict[str, str | None] | None:
     """Return the ``run_id`` of a newer run with the same approval, or ``None`` without the plugin."""
     reply: dict[str, str | None] | None = comms.pull_from_database(

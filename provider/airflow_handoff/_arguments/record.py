@@ -16,6 +16,8 @@ from airflow_handoff._arguments.effective import (
     list_possible_values,
     read_arguments,
 )
+from airflow_handoff._request.downstream.expansion import list_aligned_tasks
+from airflow_handoff._request.downstream.reports import find_reports
 from airflow_handoff._request.parsing import dagchecks, dagwarnings
 from airflow_handoff._request.parsing.arguments import is_literal, to_string_list
 from airflow_handoff._request.policy import list_nested_values
@@ -126,7 +128,14 @@ def _add_rejection_rules(
 ) -> task_rules.TaskRules:
     """Return the record with what a serialized Dag does not reveal about the effect of a rejection."""
     unstopped_ids = dagwarnings.list_unstopped_tasks(task, operator_args)
-    return _add_joins(msgspec.structs.replace(rules, unstopped_tasks=tuple(unstopped_ids)), task)
+    rules = msgspec.structs.replace(
+        rules,
+        unstopped_tasks=tuple(unstopped_ids),
+        reports=tuple(find_reports(task)),
+        aligned_tasks=tuple(list_aligned_tasks(task)) if _list_inputs(task) else (),
+        runs_rejected_items=is_finding_ignored(task, "runs-for-rejected-items"),
+    )
+    return _add_joins(rules, task)
 
 
 def build_summary_record(task: Operator) -> task_rules.TaskRules:

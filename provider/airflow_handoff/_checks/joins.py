@@ -28,7 +28,7 @@ def find_joins_after_rejection(dag: CheckedDag) -> Problems:
             if not (join.is_mapped or join.get_closest_mapped_task_group()):
                 yield (
                     join,
-                    f"{name} also runs if {task_id} rejects some items. Only rejecting all of them skips it.",
+                    f"{name} also runs if {task_id} rejects some items, if a task in between has run.",
                 )
         for name, parent_ids in plan.running_joins.items():
             join = dag.tasks_by_id[name]

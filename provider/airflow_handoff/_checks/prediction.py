@@ -8,12 +8,13 @@ from typing import TYPE_CHECKING
 from airflow_handoff._checks import tasks
 from airflow_handoff._checks.structure import build_graph
 from airflow_handoff._checks.tasks import RequestTask, predict_timeout_action
-from airflow_handoff._request.downstream.expansion import build_index_matcher
+from airflow_handoff._request.downstream.expansion import list_aligned_tasks
 from airflow_handoff._request.parsing.arguments import is_literal, to_string_list
 from airflow_handoff.hitl.guards import forecast
 from airflow_handoff.hitl.guards.consequences import Consequences, OpenRequest
 from airflow_handoff.hitl.guards.decisions import InstanceDecision
 from airflow_handoff.hitl.guards.graph import Graph
+from airflow_handoff.hitl.guards.rejections import plan_rejection
 from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.timeouts import TimeoutAction
 
@@ -33,7 +34,8 @@ class Prediction:
         self.graph = graph
         self.request = request
         self.node = graph.nodes[request.task_id]
-        self.run = OpenRequest(graph, self.node, own_item_ids=self._list_tasks_with_same_indexes())
+        aligned_ids = list_aligned_tasks(request.task) if self.node.is_mapped else ()
+        self.run = OpenRequest(graph, self.node, own_item_ids=aligned_ids)
         self.assumed_branches = self.run.assumed_branches
         self.early_tasks = self.run.early_tasks
         # What the standard provider skips for a mapped request depends on the version of Airflow.
@@ -51,12 +53,6 @@ class Prediction:
         #: ``None`` if the request has no deadline.
         self.timeout = self._follow_timeout(action) if action else None
 
-    def _list_tasks_with_same_indexes(self) -> list[str]:
-        if not self.node.is_mapped:
-            return []
-        matches = build_index_matcher(self.request.task).match_items().same
-        return [name for name, tasks_to_count in matches.items() if not tasks_to_count]
-
     def _list_options(self) -> tuple[str, ...]:
         if self.request.kind == "approval":
             return (APPROVE, REJECT)
@@ -68,7 +64,7 @@ class Prediction:
     def _follow_decision(self, decision: InstanceDecision | None) -> Consequences:
         if decision is None or not self._is_known:
             return Consequences(uncertain=self.run.downstream_tasks)
-        return self.run.follow_decision(decision)
+        return self.run.follow_decision(decision, plan_rejection(self.graph, self.node.task_id).item_work_ids)
 
     def _follow_timeout(self, action: TimeoutAction) -> Consequences:
         if action.state:

@@ -73,7 +73,7 @@ def _describe_request(request: RequestTask) -> dict[str, Any]:
     rules = record.add_structure(rules, request.task, request.kind, request.arguments)
     if request.is_standard:  # Its rejection never fails because of a later task.
         downstream_ids = tuple(request.task.get_flat_relative_ids(upstream=False))
-        rules = msgspec.structs.replace(rules, unstopped_tasks=(), intended_joins=downstream_ids)
+        rules = msgspec.structs.replace(rules, unstopped_tasks=(), reports=(), intended_joins=downstream_ids)
     timeout = predict_timeout_action(request)
     can_end_unanswered = request.kind == "callback" or (timeout and not timeout.options)
     return {

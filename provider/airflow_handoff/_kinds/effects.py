@@ -11,8 +11,9 @@ from typing import TYPE_CHECKING, Any
 from airflow_handoff._arguments.effective import get_argument
 from airflow_handoff._outputs import outputs
 from airflow_handoff._request.content import Effect
-from airflow_handoff._request.errors import HumanRejected
+from airflow_handoff._request.errors import DecisionChanged, HumanRejected
 from airflow_handoff._request.parsing import dagchecks
+from airflow_handoff.compat import comms
 from airflow_handoff.compat.errors import DownstreamTasksSkipped
 from airflow_handoff.hitl.policy_fields import CONTINUE
 from airflow_handoff.hitl.question import Answer, Question
@@ -62,6 +63,7 @@ class ApprovalEffect(RoutingEffect):
 
     task: ApprovalTask
     withholds_result: bool
+    _changed_decision: DecisionChanged | None = None
 
     @cached_property
     def _on_reject(self) -> object:
@@ -94,13 +96,27 @@ class ApprovalEffect(RoutingEffect):
 
     def determine_outcome(self, state: RequestState, answer: Answer) -> tuple[str, str | None]:
         """Return ``approved`` or ``rejected``."""
-        if self.task.APPROVE in answer.chosen_options:
+        is_approved = self.task.APPROVE in answer.chosen_options
+        self._changed_decision = self._find_changed_decision(is_approved=is_approved)
+        if self._changed_decision:
+            return "approved" if is_approved else "rejected", DecisionChanged.__name__
+        if is_approved:
             return "approved", None
         if not self._continues_on_reject and self._rejection.fails_task:
             return "rejected", HumanRejected.__name__
         return "rejected", None
 
+    def _find_changed_decision(self, *, is_approved: bool) -> DecisionChanged | None:
+        ti = self.context["ti"]
+        if ti.try_number <= 1 or comms.get_map_index(ti) < 0 or self._continues_on_reject:
+            return None
+        from airflow_handoff._kinds.moved_items import find_changed_decision
+
+        return find_changed_decision(self.task, self.context, is_approved=is_approved)
+
     def _route_downstream(self, state: RequestState, answer: Answer, value: Any) -> None:
+        if self._changed_decision:
+            raise self._changed_decision
         approved = self.task.APPROVE in answer.chosen_options
         self.task.hitl_summary_extra["approved"] = approved
         if approved and not self._reject_branch and not self._continues_on_reject:

@@ -15,6 +15,7 @@ from airflow_handoff.compat import comms
 from airflow_handoff.findings import is_finding_ignored
 from airflow_handoff.hitl.guards.rejections import RejectionPlan, plan_rejection
 from airflow_handoff.hitl.guards.routing import Routing
+from airflow_handoff.hitl.guards.trigger_rules import FAILED, find_stopped_tasks
 from airflow_handoff.hitl.task_rules import ROUTING_ARGUMENTS
 
 if TYPE_CHECKING:
@@ -91,7 +92,11 @@ class Rejection:
     def stop_superseded_work(self) -> None:
         """Skip what the failure of a superseded request would start, unless the start check stops that."""
         if self._plan and not plugin_calls.is_start_check_enabled(self.context["ti"]):
-            skipping.skip_before_failing(self.task, self.context, self._plan.started_by_failure)
+            routing = self._plan.after_failed_superseding
+            # A skip would hide the failure from the tasks that Airflow stops by itself.
+            stopped_ids = find_stopped_tasks(self._plan.graph, {self.task.task_id: FAILED})
+            task_ids = routing.skipped - routing.absent - stopped_ids
+            skipping.skip_before_failing(self.task, self.context, Routing(task_ids))
 
 
 def _build_graph(running_task: BaseOperator) -> Graph:

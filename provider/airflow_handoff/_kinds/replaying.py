@@ -10,7 +10,7 @@ import copy
 import logging
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn, cast
 
 from pydantic import BaseModel
 
@@ -37,6 +37,9 @@ from airflow_handoff.hitl.recovery import Call, EqualCallsMoved
 from airflow_handoff.hitl.replay import Progress, QuestionRecord
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import Refused
+
+if TYPE_CHECKING:
+    from airflow_handoff._kinds.operators import DecoratedTask
 
 log = logging.getLogger(__name__)
 
@@ -118,7 +121,7 @@ class Conversation:
     def call_function(self) -> Any:
         """Run the task's function."""
         try:
-            return call_decorated_function(self.session.task, self.session.context)
+            return call_decorated_function(cast("DecoratedTask", self.session.task), self.session.context)
         except BaseException as error:
             member = self.failure or self.turns.unwrap_group(error)
             self._save_progress()

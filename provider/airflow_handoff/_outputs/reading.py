@@ -12,7 +12,7 @@ from airflow_handoff._request.errors import WiringError
 from airflow_handoff._request.parsing.dagchecks import runs_beside
 from airflow_handoff._schema.keys import DECISION_KEYS, RESPONDENT, XCom, is_safe_in_url
 from airflow_handoff._utils.suggestions import format_suggestion
-from airflow_handoff.compat import references
+from airflow_handoff.compat import comms, references
 from airflow_handoff.findings import is_finding_ignored
 from airflow_handoff.hitl.policy_fields import CONTINUE
 
@@ -97,15 +97,35 @@ class ResultReader:
     def _read_decisions(self) -> list[Any]:
         """Return the outcome or the comment of each instance, also if the comment is missing."""
         key, *rest = self._path
-        records = self._pull(XCom.OUTCOME) if self._source.do_xcom_push else []
+        records = self._pull_records()
         xcoms = self._pull(key)
         if len(xcoms) >= len(records):  # A function may have pushed its own, or have asked nothing.
             values = xcoms or [None] * len(self._pull("return_value"))
         else:
             values = [
-                record[key] if key == "outcome" else (record["answer"] or {}).get(key) for record in records
+                (record if key == "outcome" else record.get("answer") or {}).get(key) for record in records
             ]
         return [self._follow_keys(value, rest) for value in values]
+
+    def _pull_records(self) -> list[Any]:
+        """Return the outcomes. A report gets an empty one for an item without any, to zip them."""
+        source = self._source
+        if not getattr(source, "partial_kwargs", vars(source)).get("do_xcom_push", True):
+            return []
+        records = self._pull(XCom.OUTCOME)
+        is_batch = references.reads_all_instances(self._reader, source) and not comms.is_after_loop(
+            self._reader, source
+        )
+        if self._is_callback or not is_batch or self._reader.trigger_rule != "all_done":
+            return records
+        states = comms.fetch_states_by_index(self._ti, source.task_id)
+        indexes = sorted(index for index, state in states.items() if index >= 0 and state != "removed")
+        if len(records) >= len(indexes):
+            return records
+        pulled = (
+            comms.pull_from_all_indexes(self._ti, XCom.OUTCOME, source.task_id, index) for index in indexes
+        )
+        return [next(iter(values), {}) for values in pulled]
 
     def _pull(self, key: str) -> list[Any]:
         if key != "return_value" and not is_safe_in_url(key):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from airflow_handoff.compat.structure import PlainXComArg
+from airflow_handoff.compat.structure import PlainXComArg, drop_missing_items
 
 
 class ResultReference(PlainXComArg):
@@ -48,7 +48,7 @@ class ResultReference(PlainXComArg):
     def resolve(self, context: Mapping[str, Any]) -> Any:
         """Return the result, or the value of its key."""
         if not self.path:
-            return super().resolve(context)
+            return drop_missing_items(super().resolve(context))
         from airflow_handoff._outputs.reading import ResultReader
 
         return ResultReader(context, self.operator.task_id, self.path).read_value()

@@ -57,6 +57,22 @@ class WiringError(HandoffError, AirflowFailException):
     """Raised if an error in the Dag would let work run against a decision. The task is not retried."""
 
 
+class DecisionChanged(HandoffError, AirflowFailException):
+    """Raised if an item is decided differently after its batch's work has begun. The task is not retried.
+
+    :param work_ids: The tasks that expand over the approved items.
+    """
+
+    def __init__(self, task_id: str, work_ids: Sequence[str] = (), *, was_approved: bool = False) -> None:
+        earlier = "Approve" if was_approved else "Reject"
+        super().__init__(
+            f"{abbreviate_names(work_ids, 5)} has already started, so this new decision would move the other "
+            "items, and one could run twice or never. It is recorded, but does not take effect. Clear this "
+            f"instance of {task_id} and answer {earlier} to let the run finish. Then handle the item in a "
+            "new run."
+        )
+
+
 class HumanTimeout(HandoffError, AirflowFailException, HITLTimeoutError):
     """Raised when a request times out without usable defaults. The task is not retried.
 

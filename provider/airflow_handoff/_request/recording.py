@@ -20,6 +20,7 @@ from airflow_handoff.hitl.votes import compute_progress, describe_tally
 if TYPE_CHECKING:
     from airflow_handoff.compat.structure import RuntimeTaskInstanceProtocol
 
+_UNANSWERED_OUTCOMES = ("timed_out", "withdrawn", "superseded", "refused")
 #: The fields of an outcome that are also stored in the database if there is a custom XCom backend.
 _SUMMARY_FIELDS = (
     "approval_key",
@@ -146,6 +147,8 @@ def report_outcome(
         skipping.record_tasks_with_same_indexes(
             context, has_failed_with_result=returns_rejection and code is not None
         )
+        if outcome in _UNANSWERED_OUTCOMES and request_args.do_xcom_push:
+            ti.xcom_push(key="outcome", value=outcome)  # Airflow's own reference would omit this item.
     ti.xcom_push(key=keys.XCom.OUTCOME, value=record)
     if comms.has_custom_xcom_backend():
         summary = {name: record[name] for name in _SUMMARY_FIELDS if name in record}

@@ -356,6 +356,19 @@ class MarkedSkipped(Details):
     event = Event.MARKED_SKIPPED
 
 
+class AskedAgain(Details):
+    """A user has cleared a closed approval with "Ask again".
+
+    :param cleared: The IDs of the other tasks that were cleared with it.
+    :param rerun: Those of them that had run, and that the user has named.
+    """
+
+    event = Event.ASKED_AGAIN
+
+    cleared: list[str] | None = None
+    rerun: list[str] | None = None
+
+
 class BranchMarked(Details):
     """A user has marked a branch that can skip an approval as successful or skipped."""
 

@@ -106,8 +106,8 @@ class InstanceReader:
     """
 
     def __init__(self, dag_id: str, run_id: str, selectors: Mapping[str, InstanceSelector]) -> None:
-        self._dag_id = dag_id
-        self._run_id = run_id
+        self.dag_id = dag_id
+        self.run_id = run_id
         self._selectors = selectors
 
     def count_by_task(self) -> dict[str, int]:
@@ -231,7 +231,7 @@ class InstanceReader:
                     is_own_index |= Log.map_index.is_(None)
                 is_selected &= is_own_index
             tasks.append(is_selected)
-        return and_(model.dag_id == self._dag_id, model.run_id == self._run_id, or_(*tasks))
+        return and_(model.dag_id == self.dag_id, model.run_id == self.run_id, or_(*tasks))
 
 
 def _select_xcom_owner() -> Any:

@@ -20,7 +20,7 @@ from airflow_handoff._store.records import (
     build_iteration_column,
     build_map_index_column,
 )
-from airflow_handoff._store.sql import borrow_session, parse_json
+from airflow_handoff._store.sql import borrow_session, open_read_session, parse_json
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 if TYPE_CHECKING:
@@ -55,8 +55,8 @@ class ChangeGuard(Protocol):
     def should_check_clears(self, dag_id: str, run_id: str, dag_version_id: Any) -> bool:
         """Return whether to observe clears and deletions in a run, given the version of a task instance."""
 
-    def check_commit(self, runs: Sequence[ChangedRun]) -> None:
-        """Check a transaction that is about to be committed."""
+    def check_commit(self, runs: Sequence[ChangedRun]) -> Sequence[Log]:
+        """Check a transaction that is about to be committed, and return audit log entries to add to it."""
 
 
 @dataclass
@@ -159,6 +159,12 @@ def _record_change(session: Session | None, ti: Any, *, deleted: bool = False) -
         run.cleared_keys.add(instance_key)
 
 
+def read_instances(dag_id: str, run_id: str) -> list[tuple[Any, ...]]:
+    """Return the instances of a run, with the fields of :attr:`ChangedRun.instances_before`."""
+    with open_read_session() as session:
+        return list(_read_run_instances(session, dag_id, run_id).values())
+
+
 def _read_run_instances(session: Session, dag_id: str, run_id: str) -> dict[Any, tuple[Any, ...]]:
     from airflow.models.hitl import HITLDetail
 
@@ -182,7 +188,8 @@ def _on_commit(session: Session) -> None:
         return
     session.flush()
     session_keys = [key for key in list(observer.runs) if key[0] is session]
-    observer.guard.check_commit([observer.runs.pop(key) for key in session_keys])
+    with borrow_session(session):
+        session.add_all(observer.guard.check_commit([observer.runs.pop(key) for key in session_keys]))
     for task_key in [key for key in list(observer.cleared_items) if key[0] is session]:
         delete_stale_skips(*task_key, observer.cleared_items.pop(task_key))
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 import json
 import time
-from collections.abc import Callable, Generator, Mapping
+from collections.abc import Callable, Generator, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, TypeVar
 from urllib.parse import quote
@@ -126,6 +126,8 @@ def build_client_error(reply: HttpResponse, call: Call) -> ClientError:
         retry_after = 1.0 if reply.retry_after is None else reply.retry_after
         return NotSettled(detail, retry_after=retry_after, status=reply.status, body=reply.body)
     if reply.status == 409 and isinstance(reply.body, Mapping):
+        if "rerun" in reply.body:
+            detail = f"{detail} (on the command line: --rerun TASK)"
         for name, option in _OPTION_BY_AMBIGUOUS_FIELD.items():
             if name in reply.body:
                 return InvalidUse(f"{detail} (on the command line: {option})", status=409, body=reply.body)
@@ -350,6 +352,12 @@ def _is_not_asked(error: RequestNotFound) -> bool:
 def build_request_path(ref: RequestRef) -> str:
     """Return the path of a request in Handoff's API."""
     return f"{build_run_path(ref.run_id, ref.dag_id)}/requests/{quote(ref.task_id, safe='')}"
+
+
+def ask_again(ref: RequestRef, rerun: Iterable[str], *, dry_run: bool) -> Operation[dict[str, Any]]:
+    """Reopen an approval that was not approved."""
+    body = {"dry_run": dry_run, "rerun": [rerun] if isinstance(rerun, str) else list(rerun)}
+    return send_call(Call("POST", f"{build_request_path(ref)}/ask-again", ref.instance, body))
 
 
 def list_files(ref: RequestRef, try_number: int | None = None) -> Operation[list[dict[str, Any]]]:

@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import os
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, TypeVar
 
 import httpx
@@ -203,6 +203,18 @@ class HandoffClient:
         """Reject a request. Accepts the arguments of :meth:`approve`, and ``final`` as for :meth:`answer`."""
         return self.run(calls.decide_by_key(run_id, approval_key, approved=False, **more))
 
+    def ask_again(
+        self, ref: RequestRef | str, *, rerun: Iterable[str] = (), dry_run: bool = False
+    ) -> dict[str, Any]:
+        """Reopen an approval that was not approved, and return the instances ``cleared`` and ``kept``.
+
+        :param ref: The request, as for :meth:`show`.
+        :param rerun: The IDs of later tasks that have already run, and should run again.
+        :param dry_run: Whether to change nothing.
+        :raises NotOpen: If the request is open or approved, or its work could not run correctly.
+        """
+        return self.run(calls.ask_again(_coerce_ref(ref), rerun, dry_run=dry_run))
+
     def call_back(self, run_id: str, callback_key: str, **more: Any) -> dict[str, Any]:
         """Send a callback to an ``ExternalCallbackOperator``.
 
@@ -325,6 +337,12 @@ class AsyncHandoffClient:
     async def reject(self, run_id: str, approval_key: str, **more: Any) -> dict[str, Any]:
         """Reject a request; see :meth:`HandoffClient.reject`."""
         return await self.run(calls.decide_by_key(run_id, approval_key, approved=False, **more))
+
+    async def ask_again(
+        self, ref: RequestRef | str, *, rerun: Iterable[str] = (), dry_run: bool = False
+    ) -> dict[str, Any]:
+        """Reopen an approval; see :meth:`HandoffClient.ask_again`."""
+        return await self.run(calls.ask_again(_coerce_ref(ref), rerun, dry_run=dry_run))
 
     async def call_back(self, run_id: str, callback_key: str, **more: Any) -> dict[str, Any]:
         """Send a callback; see :meth:`HandoffClient.call_back`."""

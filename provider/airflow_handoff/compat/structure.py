@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from airflow.sdk.definitions._internal.abstractoperator import DEFAULT_TASK_EXECUTION_TIMEOUT
 from airflow.sdk.definitions._internal.mixins import ResolveMixin
+from airflow.sdk.definitions._internal.types import NOTSET
 from airflow.sdk.definitions.decorators.condition import skip_if
 from airflow.sdk.definitions.mappedoperator import MappedOperator, OperatorPartial
 from airflow.sdk.definitions.param import ParamsDict
@@ -137,6 +138,13 @@ def inherits_trigger_rule(task: Any) -> bool:
     """Return whether the trigger rule of a task is that in the ``default_args`` of its group or its Dag."""
     defaults = {**task.dag.default_args, **(getattr(task.task_group, "default_args", None) or {})}
     return bool(defaults.get("trigger_rule") == task.trigger_rule)
+
+
+def drop_missing_items(value: Any) -> Any:
+    """Return the results of a mapped task group without the placeholders that Airflow 3.1 adds for none."""
+    if type(value) is not list:
+        return value
+    return [item for item in value if not isinstance(item, type(NOTSET))]
 
 
 def may_skip_one_path(task: Any) -> bool:

@@ -73,6 +73,9 @@ class TaskRules(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     :param intended_joins: The downstream tasks that silence the finding ``runs-after-rejection``.
     :param explained_joins: The downstream tasks whose trigger rule may be there for a reason that the
         serialized Dag does not show: ``default_args``, ``skip_if`` or a short circuit.
+    :param reports: The direct downstream tasks that report its outcome, and that a rejection does not skip.
+    :param aligned_tasks: The mapped tasks outside its group that have its map indexes in every run.
+    :param runs_rejected_items: Whether it silences the finding ``runs-for-rejected-items``.
     :param counted_tasks: The approvals that a summary names. Without any, it counts its parents.
     :param keeps_totals: Whether the task silences ``uncorrected-input``, so that no total needs confirming.
     :param may_have_quorum: Whether one vote may not be enough.
@@ -90,6 +93,9 @@ class TaskRules(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     unstopped_tasks: tuple[str, ...] = msgspec.field(default=(), name="unprotected_tasks")
     intended_joins: tuple[str, ...] = ()
     explained_joins: tuple[str, ...] = ()
+    reports: tuple[str, ...] = ()
+    aligned_tasks: tuple[str, ...] = ()
+    runs_rejected_items: bool = False
     counted_tasks: tuple[str, ...] = ()
     keeps_totals: bool = False
     approval_key: str | None = None

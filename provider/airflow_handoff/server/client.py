@@ -50,13 +50,15 @@ class AirflowClient:
         *path: str,
         query: Mapping[str, str] | Sequence[tuple[str, str]] = (),
         patch: Mapping[str, Any] | None = None,
+        post: Mapping[str, Any] | None = None,
         in_second_loop: bool = False,
     ) -> BufferedResponse:
-        """Send a GET below ``/api/v2`` as the caller, or a PATCH that has already been validated.
+        """Send a GET below ``/api/v2`` as the caller, or a PATCH or a POST that has already been validated.
 
         :param in_second_loop: Whether to use a separate event loop, because the call may block its loop.
         """
-        body = b"" if patch is None else json.dumps(patch).encode()
+        method, content = ("POST", post) if post else ("PATCH", patch)
+        body = b"" if content is None else json.dumps(content).encode()
         headers = [
             header
             for header in self.scope["headers"]
@@ -69,7 +71,7 @@ class AirflowClient:
         full_path = "/".join([f"{self.root_path}/api/v2", *path])
         scope = {
             **self.scope,
-            "method": "PATCH" if body else "GET",
+            "method": method if body else "GET",
             "path": full_path,
             "raw_path": quote(full_path, safe="/~:@!$&'()*+,;=").encode(),
             "query_string": urlencode(query).encode(),

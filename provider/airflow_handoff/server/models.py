@@ -198,6 +198,31 @@ class HandOver(BaseModel):
     note: StrictStr = Field("", max_length=MAX_COMMENT_CHARS, description="Saved in the audit log.")
 
 
+class AskAgain(BaseModel):
+    """Whether to ask again, and which finished tasks to repeat."""
+
+    model_config = ConfigDict(extra="forbid")
+
+    dry_run: StrictBool = Field(True, description="Only return what would be cleared.")
+    rerun: list[StrictStr] = Field([], description="The IDs of tasks in kept that should run again.")
+
+
+class AffectedInstance(BaseModel):
+    """A task instance, with its state before the clear."""
+
+    task_id: str
+    map_index: int
+    state: str | None
+
+
+class AskedAgain(BaseModel):
+    """The effect of asking again."""
+
+    dry_run: bool
+    cleared: list[AffectedInstance] = Field(description="The request, and the tasks that can then run.")
+    kept: list[AffectedInstance] = Field(description="The later tasks that have run, and are not repeated.")
+
+
 class HandedOver(BaseModel):
     """The completed reassignment."""
 

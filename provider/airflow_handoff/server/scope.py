@@ -4,6 +4,8 @@
 VALIDATED_KEY = "airflow_handoff.validated"
 #: Scope key under which Handoff's endpoints find the Airflow API client.
 AIRFLOW_CLIENT_KEY = "airflow_handoff.airflow"
+#: Scope key under which the guards find what "Ask again" means to clear.
+PLANNED_CLEAR_KEY = "airflow_handoff.planned_clear"
 #: Scope key for a signed link's query string, which is removed from the URL.
 HIDDEN_QUERY_KEY = "airflow_handoff.query"
 #: The cookie that holds the page to return to after a login.

@@ -111,6 +111,8 @@ TESTS = {
     "A request is created": "test_notifiers_run_before_the_request_is_stored",
     "A rejection or branch sets": "test_a_rejection_or_branch_returns_the_answer",
     "An approval with `outlets`": "tests/unit/guards/test_wiring.py::test_rejection_emits_no_asset_event",
+    "A task with `all_done`": "tests/model/test_batches.py::test_report_of_a_single_approval_runs",
+    "A `HITLOperator` with Approve": "tests/model/test_rejection_plan.py::test_reject_that_nothing_reads",
     "A task reads a key": "tests/unit/results/test_result_keys.py::test_the_keys_of_an_answer_arrive",
     "A request has a downstream": "tests/model/test_keys.py::test_keys_cost_one_call",
     "A task takes the operator": "tests/unit/guards/test_wiring.py::test_task_that_takes_the_operator",

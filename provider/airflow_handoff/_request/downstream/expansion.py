@@ -46,6 +46,12 @@ def build_index_matcher(task: Any) -> indexes.IndexMatcher:
     )
 
 
+def list_aligned_tasks(task: Any) -> list[str]:
+    """Return the downstream tasks outside its group that have the indexes of a mapped task in every run."""
+    matches = build_index_matcher(task).match_items().same
+    return sorted(name for name, tasks_to_count in matches.items() if not tasks_to_count)
+
+
 def find_unmatched_tasks(task: Any) -> list[str]:
     """Return the downstream tasks in which a decision against one item of *task* skips every item."""
     matcher = build_index_matcher(task)
@@ -103,7 +109,7 @@ def find_tasks_for_rejected_items(task: Any) -> list[str]:
         if rule in NEED_ONE_SUCCESS and has_mapped_parent:
             return not is_related and not mapping.shares_group_with(matcher.decider)
         if rule == "none_failed":
-            return has_mapped_parent
+            return has_mapped_parent or is_related
         return (
             rule in ("all_success", *NEED_ONE_SUCCESS) and is_related and all(map(ignores_rejection, parents))
         )

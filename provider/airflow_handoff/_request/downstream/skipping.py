@@ -37,6 +37,12 @@ log = logging.getLogger(__name__)
 RejectPolicy = Literal["any", "majority", "all"]
 EXPANSION_WAIT_SECONDS = 120.0
 EXPANSION_POLL_SECONDS = 0.25
+#: With these trigger rules, a task can start after a skipped parent.
+_STARTED_BY_SKIP = frozenset(
+    {"all_done", "all_done_setup_success", "none_failed", "none_failed_min_one_success"}
+)
+#: These tell a skipped parent from a successful one, and the start check does not.
+_DEPEND_ON_SKIP = frozenset({"all_skipped", "none_skipped", "one_done", "all_done_min_one_success"})
 _STARTED_STATES = ("running", "success", "failed")
 
 
@@ -50,6 +56,8 @@ class SkipPlan:
     :param unmatched: Mapped tasks whose indexes cannot be matched. All instances are skipped.
     :param expanded: The tasks that are mapped.
     :param start_checked: The tasks in *index_wise* whose index 0 can be left to the start check.
+    :param postponed: The tasks whose skip would start a later task while other items are pending. Airflow
+        holds them until all items have ended, and the start check skips them then.
     """
 
     own_index: tuple[str, ...] = ()
@@ -58,6 +66,7 @@ class SkipPlan:
     unmatched: tuple[str, ...] = ()
     expanded: frozenset[str] = frozenset()
     start_checked: frozenset[str] = frozenset()
+    postponed: frozenset[str] = frozenset()
 
 
 def plan_skips(task: Operator, targets: Sequence[Operator], ti: RuntimeTaskInstanceProtocol) -> SkipPlan:
@@ -65,7 +74,7 @@ def plan_skips(task: Operator, targets: Sequence[Operator], ti: RuntimeTaskInsta
     has_same_indexes = _build_index_test(task, ti)
     decider = build_task_mapping(task)
     own_index, index_wise, shared, unmatched = [], [], [], []
-    expanded, start_checked = set(), set()
+    expanded, start_checked, postponed = set(), set(), set()
     for name, target in {target.task_id: target for target in targets}.items():
         mapping = build_task_mapping(target)
         if mapping.axes:
@@ -81,6 +90,9 @@ def plan_skips(task: Operator, targets: Sequence[Operator], ti: RuntimeTaskInsta
                 start_checked.add(name)
         else:
             unmatched.append(name)
+        is_outside = decider.axes and not mapping.shares_group_with(decider)
+        if is_outside and _would_start_others(target, skips_one_index=name in index_wise):
+            postponed.add(name)
     return SkipPlan(
         own_index=tuple(own_index),
         index_wise=tuple(index_wise),
@@ -88,7 +100,20 @@ def plan_skips(task: Operator, targets: Sequence[Operator], ti: RuntimeTaskInsta
         unmatched=tuple(unmatched),
         expanded=frozenset(expanded),
         start_checked=frozenset(start_checked),
+        postponed=frozenset(postponed),
     )
+
+
+def _would_start_others(task: Operator, *, skips_one_index: bool) -> bool:
+    """Return whether skipping a task can start a later one, and the start check can take over the skip."""
+    finished = [task]
+    if skips_one_index:  # Its other instances hold back a child, unless one skip decides about that.
+        children = task.get_direct_relatives(upstream=False)
+        finished = [child for child in children if child.trigger_rule in ("all_success", "none_skipped")]
+    rules = {later.trigger_rule for one in finished for later in one.get_flat_relatives(upstream=False)}
+    if task.inherits_from_empty_operator:  # It then succeeds, and the start check stops the work after it.
+        return bool(rules & _STARTED_BY_SKIP) and rules.isdisjoint(_DEPEND_ON_SKIP)
+    return bool(rules & (_STARTED_BY_SKIP | _DEPEND_ON_SKIP)) and _reaches_start_check(task)
 
 
 def _build_index_test(
@@ -276,15 +301,16 @@ def skip_instances(
         return
     # If the scheduler skips index 0 in the pass that expands a task, it can end the run before the other
     # indexes have started. The start check skips it later.
-    if index == 0 and plan.start_checked and plugin_calls.is_start_check_enabled(ti):
-        _record_skip(ti, [name for name in names if name not in plan.start_checked], children)
-    else:
-        _record_skip(ti, names, children)
+    unrecorded_ids = plan.postponed | plan.start_checked if index == 0 else plan.postponed
+    if unrecorded_ids and not plugin_calls.is_start_check_enabled(ti):
+        unrecorded_ids = frozenset()
+    _record_skip(ti, [name for name in names if name not in unrecorded_ids], children)
     instances = [(name, index) for name in (*plan.own_index, *plan.index_wise)]
     if plan.unmatched:
         _report_unmatched(ti, plan.unmatched)
     for name in (*shared, *plan.unmatched):
         instances += _list_instances(ti, name, expanded=name in plan.expanded, shared=index >= 0)
+    instances = [instance for instance in instances if instance[0] not in plan.postponed & unrecorded_ids]
     if plan.own_index:
         _wait_for_expansion(ti, plan.own_index, index)
     if not HAS_SAFE_SKIP and count_instances(ti, names, states=_STARTED_STATES):

@@ -90,10 +90,14 @@ class OpenRequest:
         """Return whether a relevant task may succeed while the request is waiting."""
         return "success" in self._states[task_id]
 
-    def follow_decision(self, decision: InstanceDecision) -> Consequences:
+    def follow_decision(
+        self, decision: InstanceDecision, item_work_ids: Collection[str] = ()
+    ) -> Consequences:
         """Return what happens to the downstream tasks.
 
         After a rejection in ``ask >> pay >> report{all_done}``, ``pay`` is skipped and ``report`` runs.
+
+        :param item_work_ids: The tasks that the start check stops for this item, if they have its index.
         """
         states = dict(self._states)
         states[self.node.task_id] = frozenset({str(decision.state)})
@@ -103,6 +107,9 @@ class OpenRequest:
             result = self._apply_trigger_rule(task, states)
             if name in results:
                 result = self._apply_decision(task, result, decision, states)
+                has_own_index = task.has_same_groups(self.node) or name in self._own_item_ids
+                if name in item_work_ids and has_own_index and "success" in result:
+                    result = result - SUCCESS - FAILED or SKIPPED
                 results[name] = (results[name] - PENDING) | result
             states[name] = (self._states[name] | _list_end_states(task, result)) - PENDING
         return _group_results(decision.state, results)
@@ -311,7 +318,8 @@ def _list_skippable_tasks(graph: Graph, task: Node) -> Collection[str]:
         return ()
     names = graph.find_relatives(task.task_id, upstream=False) if all_levels else task.children
     if task.kind == "decision" and not picks_paths(task):
-        names = {name for name in names if graph.nodes[name].kind != "summary"}
+        reports = () if all_levels else task.rules.reports
+        names = {name for name in names if graph.nodes[name].kind != "summary" and name not in reports}
     return {name for name in names if not graph.nodes[name].arguments.get("is_teardown")}
 
 

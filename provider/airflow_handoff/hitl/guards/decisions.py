@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from airflow_handoff.hitl.guards import denials
 from airflow_handoff.hitl.guards.denials import Denial
 from airflow_handoff.hitl.guards.edits import NewPaths, OtherVersion
 from airflow_handoff.hitl.guards.graph import Graph, Node
@@ -31,6 +32,12 @@ FINISHED_STATES = (
     SUPERSEDED,
     DISPLACED,
 )
+_REASON_BY_STATE = {
+    "failed": "has not succeeded",
+    "upstream_failed": "has not succeeded",
+    MARKED: "was marked as successful and has not run",
+    UNRECORDED: "has no record of its decision",
+}
 
 
 class InstanceDecision(NamedTuple):
@@ -64,6 +71,29 @@ class InstanceDecision(NamedTuple):
             name in graph.summaries_and_downstream and name not in decider.children
         )
         return name in routing.skipped or (not is_exempt and routing.excludes(name, decider.children))
+
+    def deny_excluded(self, decider_id: str, task_id: str) -> Denial:
+        """Return what happens to a task that this decision excludes."""
+        if self.state == SUPERSEDED:
+            return denials.stop_superseded(decider_id, task_id, has_failed=self.has_failed)
+        if task_id in self.new_paths.unknown:
+            return denials.fail_for_unknown_choice(decider_id, decider_id, self.made_in)
+        reason = f"the decision in {decider_id} excludes {task_id}"
+        return denials.skip_by_decision(decider_id, reason, "excluded", task_id)
+
+    def deny_unless_successful(self, decider_id: str) -> Denial | None:
+        """Return what happens to a task that needs the success of this instance."""
+        if self.state in ("success", DISPLACED):
+            return self.denial
+        if self.state == SUPERSEDED:
+            return denials.stop_superseded(decider_id, has_failed=self.has_failed)
+        if self.state == NOT_ASKED or self.is_passed_over:
+            return denials.skip_without_request(decider_id)
+        if self.state == "skipped":
+            return denials.skip_by_decision(decider_id, f"{decider_id} was skipped", "skipped")
+        return denials.fail_without_approval(
+            decider_id, _REASON_BY_STATE.get(self.state or "", "is still pending")
+        )
 
 
 class Evidence(NamedTuple):

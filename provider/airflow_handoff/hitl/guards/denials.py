@@ -14,7 +14,17 @@ Cause = Literal["excluded", "superseded", "skipped", "not_asked", "not_chosen", 
 NOTE_PREFIX = "Handoff did not start this task, because "
 #: Only the note of a task that a recorded decision has stopped contains this.
 DECIDED_REMEDY = "To decide again, "
-_WITHOUT_DOWNSTREAM = "without Downstream. Downstream can repeat the work of the other items."
+
+ItemProblem = Literal["moved", "replaced", "unknown"]
+_RESTORE = "Restore the list and clear this task. Or clear {}"
+_ITEM_PROBLEMS: dict[ItemProblem, tuple[str, str]] = {
+    "moved": ("an edit of the Dag has moved the items since {} asked", _RESTORE),
+    "replaced": (
+        "its item and that of {0} have both changed since {0} asked",
+        f"{_RESTORE} If the list changes by itself, as with the current time, return it from a task.",
+    ),
+    "unknown": ("the Dag version in which {} asked is no longer stored", "Clear {}"),
+}
 
 
 class Denial(NamedTuple):
@@ -36,9 +46,28 @@ class Denial(NamedTuple):
         return self.remedy.startswith(DECIDED_REMEDY)
 
     @property
+    def is_final(self) -> bool:
+        """Whether no pending answer can change it."""
+        return self.cause in ("excluded", "superseded")
+
+    @property
     def note(self) -> str:
         """The paragraph for the task's note."""
         return f"{NOTE_PREFIX}{self.reason}. {self.remedy}"
+
+
+#: The denials of one task by map index. The key ``None`` stands for all other indexes.
+Denials = dict[int | None, Denial | None]
+
+
+def deny_if_all_denied(denials: list[Denial | None]) -> Denial | None:
+    """Return ``None`` if one alternative is allowed. Otherwise prefer a failure, which users notice."""
+    if None in denials:
+        return None
+    # "failed" sorts before "skipped".
+    return min(
+        filter(None, denials), key=lambda denial: (denial.state, not denial.is_final, denial), default=None
+    )
 
 
 def skip_by_decision(decider: str, reason: str, cause: Cause, excluded: str = "") -> Denial:
@@ -54,30 +83,6 @@ def stop_superseded(approval: str, excluded: str = "", *, has_failed: bool) -> D
     return Denial(
         "upstream_failed" if has_failed else "skipped", approval, reason, "superseded", remedy, excluded
     )
-
-
-def advise_clearing_item(skip: Denial, task_ids: Sequence[str], map_index: int) -> Denial:
-    """Replace the remedy for one item of a mapped request.
-
-    :param task_ids: The tasks after the request, up to the skipped one.
-    """
-    *first_ids, last_id = skip.approval, *task_ids
-    return skip._replace(
-        remedy=f"{DECIDED_REMEDY}clear map index {map_index} of {', '.join(first_ids)} and {last_id}, and of "
-        f"any later skipped tasks, {_WITHOUT_DOWNSTREAM}"
-    )
-
-
-def advise_clearing_instances(skip: Denial, *, has_chained_outputs: bool) -> Denial:
-    """Replace the remedy for a task that follows a mapped request, and does not have its indexes."""
-    if has_chained_outputs:
-        advice = "handle the item in a new run. A late approval in this run can make another item run twice."
-    else:
-        advice = (
-            f"clear only the instances of {skip.approval} that should ask again and the skipped tasks after "
-            f"them, {_WITHOUT_DOWNSTREAM}"
-        )
-    return skip._replace(remedy=DECIDED_REMEDY + advice)
 
 
 def skip_without_request(approval: str) -> Denial:
@@ -159,45 +164,18 @@ def fail_for_missing_item(approval: str) -> Denial:
     )
 
 
-def fail_for_moved_item(approval: str, first_tasks: Sequence[str]) -> Denial:
-    """Fail an instance whose map index was decided for another item.
+def fail_for_other_item(approval: str, problem: ItemProblem, first_tasks: Sequence[str]) -> Denial:
+    """Fail an instance whose map index may have been decided for another item.
 
     :param first_tasks: The first tasks that expand over the list.
     """
-    return _fail_after_edit(
-        approval,
-        f"an edit of the Dag has moved the items since {approval} asked, so its answer may be about "
-        "another item",
-        f"Restore the list and clear this task. Or clear {_describe_asking_again(first_tasks)}",
-    )
-
-
-def fail_for_replaced_item(approval: str, first_tasks: Sequence[str]) -> Denial:
-    """Fail an instance whose item has changed together with the item of its question."""
-    return _fail_after_edit(
-        approval,
-        f"its item and that of {approval} have both changed since {approval} asked, so its answer may be "
-        "about another item",
-        f"Restore the list and clear this task. Or clear {_describe_asking_again(first_tasks)} If the list "
-        "changes by itself, as with the current time, return it from a task.",
-    )
-
-
-def fail_for_unknown_item(approval: str, first_tasks: Sequence[str]) -> Denial:
-    """Fail an instance whose item cannot be compared with the one that was decided."""
-    return _fail_after_edit(
-        approval,
-        f"the Dag version in which {approval} asked is no longer stored, so its answer may be about another "
-        "item",
-        f"Clear {_describe_asking_again(first_tasks)}",
-    )
-
-
-def _describe_asking_again(first_tasks: Sequence[str]) -> str:
-    return (
+    reason, remedy = _ITEM_PROBLEMS[problem]
+    asking_again = (
         f"all instances of {', '.join(first_tasks)} with Downstream to ask again, and reject the items whose "
         "work is already done."
     )
+    reason = f"{reason.format(approval)}, so its answer may be about another item"
+    return _fail_after_edit(approval, reason, remedy.format(asking_again))
 
 
 def fail_for_new_dependency(skip: Denial, task_id: str) -> Denial:

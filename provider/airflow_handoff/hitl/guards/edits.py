@@ -67,11 +67,18 @@ def _compare_paths(
     old = old_reference()
     assert old is not None  # noqa: S101 - the caller holds it
     comparison = _Comparison(old, graph, branch_id, followed)
-    if all(old.nodes[name].kind == "summary" for name in comparison.chosen_heads):
-        # A rejection follows nothing but summaries, and only another summary can take the place of one.
-        summaries = {name for name in comparison.new_children if graph.nodes[name].kind == "summary"}
-        return NewPaths(frozenset(summaries if comparison.chosen_heads else ()))
+    if all(_outlasts_rejection(old, branch_id, name) for name in comparison.chosen_heads):
+        # A rejection follows only summaries and reports, and no other task can take the place of one.
+        heirs = {name for name in comparison.new_children if _outlasts_rejection(graph, branch_id, name)}
+        return NewPaths(frozenset(heirs if comparison.chosen_heads else ()))
     return comparison.classify_new_children()
+
+
+def _outlasts_rejection(graph: Graph, approval_id: str, task_id: str) -> bool:
+    approval = graph.nodes[approval_id]
+    return graph.nodes[task_id].kind == "summary" or (
+        bool(approval.kind) and task_id in approval.rules.reports
+    )
 
 
 class _Comparison:

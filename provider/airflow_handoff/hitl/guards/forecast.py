@@ -108,7 +108,10 @@ def forecast_options(
 def forecast_consequences(run: OpenRequest, question: QuestionKind) -> dict[str, Consequences]:
     """Extend :func:`forecast_options` to the downstream tasks at any distance."""
     decisions = simulate_decisions(run.graph, run.node, question)
-    return {option: run.follow_decision(decision) for option, decision in decisions.items()}
+    stopped_ids = {REJECT: plan_rejection(run.graph, run.node.task_id).item_work_ids}
+    return {
+        option: run.follow_decision(one, stopped_ids.get(option, ())) for option, one in decisions.items()
+    }
 
 
 def _depends_on_others(node: Node, child: Node, task_states: Mapping[str, Collection[str | None]]) -> bool:

@@ -24,8 +24,9 @@ def deny_moved_item(
     :param asked_in: The version in which the request opened, or ``None`` if it is no longer stored.
     """
     name = decider.task_id
+    first_ids = _find_first_expanding_tasks(graph, decider)
     if asked_in is None:
-        return denials.fail_for_unknown_item(name, _find_first_expanding_tasks(graph, decider))
+        return denials.fail_for_other_item(name, "unknown", first_ids)
     if name not in asked_in.nodes:
         return None
     for node in (decider, task):
@@ -33,13 +34,12 @@ def deny_moved_item(
         new_lists = _list_literal_inputs(graph, name, node.task_id)
         position = map_index if len(node.expand_inputs) == 1 else None
         if any(_has_moved(old, new, position) for old, new in zip(old_lists, new_lists, strict=False)):
-            return denials.fail_for_moved_item(name, _find_first_expanding_tasks(graph, decider))
-    first_ids = _find_first_expanding_tasks(graph, decider)
+            return denials.fail_for_other_item(name, "moved", first_ids)
     has_other_question = any(
         _has_other_item(asked_in, graph, name, source_id, map_index) for source_id in {name, *first_ids}
     )
     if has_other_question and _has_other_item(asked_in, graph, name, task.task_id, map_index):
-        return denials.fail_for_replaced_item(name, first_ids)
+        return denials.fail_for_other_item(name, "replaced", first_ids)
     return None
 
 

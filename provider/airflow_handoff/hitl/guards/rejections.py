@@ -40,7 +40,7 @@ class RejectionPlan:
     """
 
     def __init__(self, graph: Graph, node: Node, rules: TaskRules) -> None:
-        self._graph = graph
+        self.graph = graph
         self.node = node
         self._rules = rules
         self.is_set_to_fail = rules.fail_on_reject or rules.on_reject == "fail"
@@ -49,8 +49,8 @@ class RejectionPlan:
 
     @cached_property
     def _downstream(self) -> list[Node]:
-        task_ids = self._graph.find_relatives(self.node.task_id, upstream=False)
-        return [self._graph.nodes[name] for name in task_ids]
+        task_ids = self.graph.find_relatives(self.node.task_id, upstream=False)
+        return [self.graph.nodes[name] for name in task_ids]
 
     @cached_property
     def branch_ids(self) -> list[str]:
@@ -62,9 +62,9 @@ class RejectionPlan:
     def skips(self) -> Routing:
         """What it skips, unless it fails the task.
 
-        In ``ask(on_reject="branch:notify") >> [notify, pay, summary]``, only ``pay`` is skipped.
+        In ``ask(on_reject="branch:notify") >> [notify, pay, summary, report]``, only ``pay`` is skipped.
         """
-        graph = self._graph
+        graph = self.graph
         node = self.node
         if self.continues:
             return Routing(frozenset())
@@ -73,6 +73,8 @@ class RejectionPlan:
         summary_ids = [task.task_id for task in targets if task.kind == "summary" and node.kind != "summary"]
         skipped_ids = frozenset(task.task_id for task in targets if not task.arguments.get("is_teardown"))
         skipped_ids -= graph.add_downstream([*self.branch_ids, *summary_ids])
+        if not all_levels:
+            skipped_ids -= set(node.rules.reports)
         without_result = {node.task_id} if withholds_result(node.arguments) else set()
         absent_ids = find_tasks_mapped_over(graph, node, without_result)
         policy = self._rules.reject_policy or "any"
@@ -94,7 +96,7 @@ class RejectionPlan:
     @cached_property
     def running_joins(self) -> dict[str, set[str]]:
         """The explained joins that skipping does not stop, each with the parents that start it."""
-        run = OpenRequest(self._graph, self.node)
+        run = OpenRequest(self.graph, self.node)
         finder = JoinFinder(run)
         joins = finder.iter_running_joins(run.follow_decision(InstanceDecision("success", self.skips)))
         return {join.task_id: finder.find_starting_parents(join) for join in joins}
@@ -121,7 +123,7 @@ class RejectionPlan:
 
         In ``ask >> prepare{all_done} >> pay{min_one}``, the failure would otherwise start ``prepare``.
         """
-        graph = self._graph
+        graph = self.graph
         after_failure = OpenRequest(graph, self.node).follow_decision(InstanceDecision("failed"))
         unwanted_ids = self._find_excluded(self.skips).union(self.unstopped_ids)
         excluded_ids = frozenset(
@@ -153,10 +155,10 @@ class RejectionPlan:
         served_ids = [
             task.task_id
             for task in self._downstream
-            if self.node.is_mapped and _may_run_for_other_items(self._graph, self.node, task, is_failure)
+            if self.node.is_mapped and _may_run_for_other_items(self.graph, self.node, task, is_failure)
         ]
         stopped_ids = find_stopped_tasks(
-            self._graph, {**dict.fromkeys(served_ids, others), **known}, others=others
+            self.graph, {**dict.fromkeys(served_ids, others), **known}, others=others
         )
         return frozenset(
             task.task_id
@@ -176,9 +178,9 @@ class RejectionPlan:
     @cached_property
     def after_superseding(self) -> Routing:
         """What a newer run excludes. In ``ask >> log{all_done} >> pay``, only ``log`` runs."""
-        nodes = self._graph.nodes
+        nodes = self.graph.nodes
         task_ids = frozenset(name for name in self.stopped_ids if nodes[name].trigger_rule not in _ALWAYS_RUN)
-        absent_ids = find_tasks_mapped_over(self._graph, self.node, {self.node.task_id})
+        absent_ids = find_tasks_mapped_over(self.graph, self.node, {self.node.task_id})
         return Routing(task_ids, reject_policy=self.skips.reject_policy, absent=absent_ids)
 
     @cached_property
@@ -191,12 +193,28 @@ class RejectionPlan:
         known = dict.fromkeys([self.node.task_id, *skipped_ids], SKIPPED)
         return Routing(skipped_ids | self._find_stopped(known, SUCCESS), absent=self.after_superseding.absent)
 
+    @cached_property
+    def item_work_ids(self) -> frozenset[str]:
+        """The tasks that run only for approved items, if they have the indexes of a mapped approval.
+
+        In ``[ask[x] >> prepare, daily] >> pay[x]{min_one}``, ``daily`` does not start ``pay`` for the others.
+        """
+        rules = self.node.rules
+        if not self._stops_items or rules.runs_rejected_items:
+            return frozenset()
+        other_ids = [
+            task.task_id
+            for task in self._downstream
+            if task.kind == "summary" or task.trigger_rule in (*AFTER_FAILURE, "all_skipped")
+        ]
+        exempt_ids = self.graph.add_downstream([*self.branch_ids, *other_ids]).union(rules.intended_joins)
+        work = (task for task in self._downstream if task.trigger_rule in ("all_success", MIN_ONE_SUCCESS))
+        return frozenset(task.task_id for task in work if task.is_mapped) - exempt_ids
+
     @property
-    def started_by_failure(self) -> Routing:
-        """The part of :attr:`after_failed_superseding` that Airflow itself would not stop."""
-        routing = self.after_failed_superseding
-        stopped_ids = find_stopped_tasks(self._graph, {self.node.task_id: FAILED})
-        return replace(routing, skipped=routing.skipped - stopped_ids - routing.absent)
+    def _stops_items(self) -> bool:
+        is_approval = self.node.rules.kind == "approval"
+        return self.node.is_mapped and is_approval and self._rules.is_routing_known and not self.continues
 
     @cached_property
     def explained_item_joins(self) -> frozenset[str]:
@@ -204,10 +222,9 @@ class RejectionPlan:
 
         In ``items >> ask[items] >> book[items] >> pay{min_one}`` with ``items >> pay``, that is ``pay``.
         """
-        graph = self._graph
+        graph = self.graph
         node = self.node
-        stops_items = self._rules.is_routing_known and not (self.continues or self.has_branch)
-        if not (node.is_mapped and self._rules.kind == "approval" and stops_items and self._strict_join_ids):
+        if self.has_branch or not (self._stops_items and self._strict_join_ids):
             return frozenset()
         rejection = InstanceDecision("success", self.skips)
         excluded_ids = [

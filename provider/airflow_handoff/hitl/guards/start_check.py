@@ -11,37 +11,21 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from airflow_handoff.hitl.guards import denials as reasons
-from airflow_handoff.hitl.guards.consequences import picks_paths
 from airflow_handoff.hitl.guards.decisions import (
     DISPLACED,
     FINISHED_STATES,
-    MARKED,
     NOT_ASKED,
-    SUPERSEDED,
-    UNRECORDED,
     Evidence,
-    InstanceDecision,
     has_same_indexes,
 )
-from airflow_handoff.hitl.guards.denials import Denial
+from airflow_handoff.hitl.guards.denials import Denial, Denials, deny_if_all_denied
 from airflow_handoff.hitl.guards.displaced import mark_displaced_approvals
 from airflow_handoff.hitl.guards.graph import Graph, Node, cache_on_graph
+from airflow_handoff.hitl.guards.items import ItemCheck
 from airflow_handoff.hitl.guards.joins import Choices, Join, JoinCheck, find_join, stops_join
 from airflow_handoff.hitl.guards.moved_items import deny_moved_item
-from airflow_handoff.hitl.guards.rejections import plan_rejection
-from airflow_handoff.hitl.guards.routing import NEED_ONE_SUCCESS, ItemMatches, Routing, count_votes_needed
+from airflow_handoff.hitl.guards.routing import NEED_ONE_SUCCESS, ItemMatches, count_votes_needed
 from airflow_handoff.hitl.guards.trigger_rules import ACCEPT_SKIPS, START_EARLY
-
-_REASON_BY_STATE = {
-    "failed": "has not succeeded",
-    "upstream_failed": "has not succeeded",
-    MARKED: "was marked as successful and has not run",
-    UNRECORDED: "has no record of its decision",
-}
-
-
-#: The denials of one task by map index. The key ``None`` stands for all other indexes.
-Denials = dict[int | None, Denial | None]
 
 
 class _NeededParents(NamedTuple):
@@ -116,13 +100,12 @@ class StartCheck:
         may_have_run = node is not self.task and node.trigger_rule in START_EARLY
         exclusions = []
         if not may_have_run:
-            exclusions = [
-                self._find_exclusions(decider, node, evidence)
-                for decider in (*self._list_relevant_deciders(node), *self._list_superseded(node, evidence))
-            ]
+            deciders = self._list_relevant_deciders(node, evidence)
+            exclusions = [self._find_exclusions(decider, node, evidence) for decider in deciders]
         if node.trigger_rule in ACCEPT_SKIPS:
             exclusions.append(self._find_displaced_gates(node, evidence))
-            exclusions.append(self._find_unapproved_items(node, evidence))
+        item_check = ItemCheck(self.graph, node, evidence)
+        unapproved_items = item_check.find_unapproved_items()
         needs = self._needs[node.task_id]
         required = [
             self._find_parent_denials(parent, node, denials_by_task, evidence) for parent in needs.required
@@ -134,89 +117,31 @@ class StartCheck:
         join = self._joins.get(node.task_id)
         items = join_check.list_items(join) if join else ()
         node_denials: Denials = {}
-        for index in {None}.union(*exclusions, *required, *alternatives.values(), items):
+        for index in {None}.union(*exclusions, *required, *alternatives.values(), unapproved_items, items):
             candidates = (get_denial(denials, index) for denials in (*exclusions, *required))
             denial = next(filter(None, candidates), None)
             by_parent = {name: get_denial(denials, index) for name, denials in alternatives.items()}
             if denial is None and join:
                 denial = _deny_join(join_check, join, index, by_parent)
             elif denial is None:
-                denial = _deny_if_all_denied(list(by_parent.values()))
-            if denial and denial.is_decided and node is self.task:
-                denial = self._adapt_remedy(denial, index, evidence)
-            node_denials[index] = denial
+                denial = deny_if_all_denied(list(by_parent.values()))
+            denial = denial or item_check.deny_cut_off_join(by_parent)
+            node_denials[index] = denial or get_denial(unapproved_items, index)
         return node_denials
 
-    def _adapt_remedy(self, skip: Denial, index: int | None, evidence: Mapping[str, Evidence]) -> Denial:
-        """Clearing a mapped request with Downstream would repeat the work of its approved items."""
-        decider = self.graph.nodes[skip.approval]
-        if not decider.is_mapped or skip.cause == "superseded":
-            return skip
-        items = evidence[decider.task_id].items
-        if index is None or not self.needs_only_own_index(decider, items):
-            return reasons.advise_clearing_instances(skip, has_chained_outputs=bool(items.results))
-        task_ids = [node.task_id for node in self._list_nodes_after(decider)]
-        return reasons.advise_clearing_item(skip, task_ids, index)
+    def _list_relevant_deciders(self, node: Node, evidence: Mapping[str, Evidence]) -> list[Node]:
+        """Return the deciders that may exclude *node*: all for the starting task, and else its parents.
 
-    def _list_relevant_deciders(self, node: Node) -> list[Node]:
-        """Return the deciders that may exclude *node*: all for the starting task, and else its parents."""
-        return [decider for decider in self.deciders if node is self.task or decider.task_id in node.parents]
-
-    def _list_superseded(self, node: Node, evidence: Mapping[str, Evidence]) -> list[Node]:
-        """Return the superseded requests upstream of *node*, which can exclude it without being parents.
-
-        In ``ask >> prepare >> pay{none_failed} >> book``, marking ``pay`` as successful does not start
-        ``book``.
+        A superseded request also excludes a later join. In ``ask >> prepare >> pay{none_failed} >> book``,
+        marking ``pay`` as successful therefore does not start ``book``.
         """
-        if node.trigger_rule not in ACCEPT_SKIPS:
-            return []
-        return [
-            self.graph.nodes[name]
-            for name in sorted(self.graph.upstream_deciders[node.task_id])
-            if evidence[name].is_superseded
-        ]
-
-    def _find_unapproved_items(self, node: Node, evidence: Mapping[str, Evidence]) -> Denials:
-        """Return the instances of a join that must not start just because one item has skipped its parent.
-
-        In ``ask[items] >> prepare >> pay[items]{min_one}``, ``items`` would start ``pay`` for a pending item.
-        """
-        denials: Denials = {None: None}
-        for name in sorted(self.graph.upstream_deciders[node.task_id] - node.parents):
-            decider = self.graph.nodes[name]
-            if not decider.is_mapped or node.shares_group_with(decider):
-                continue
-            is_explained = node.task_id in plan_rejection(self.graph, name).explained_item_joins
-            if not (
-                is_explained or (decider.rules.kind == "approval" and stops_join(self.graph, name, node))
-            ):
-                continue
-            by_item = {
-                index: _deny_item(decider, node, decision)
-                for index, decision in evidence[name].decisions.items()
-                if decision.state != NOT_ASKED and not decision.is_passed_over
-            }
-            if has_same_indexes(node, decider, evidence[name].items):
-                denials.update((index, denial) for index, denial in by_item.items() if denial)
-            elif not self._has_parallel_approval(decider, node, evidence):
-                # It needs all answers, and one approved item.
-                pending = (denial for denial in by_item.values() if denial and denial.state == "failed")
-                denials[None] = denials[None] or next(pending, _deny_if_all_denied(list(by_item.values())))
-        return denials
-
-    def _has_parallel_approval(self, decider: Node, node: Node, evidence: Mapping[str, Evidence]) -> bool:
-        """Return whether a request that is neither before nor after *decider* has been approved.
-
-        In ``[ask[x] >> prepare, other[x] >> book] >> pay{min_one}``, either approval suffices.
-        """
-        upstream = self.graph.upstream_deciders
-        other_ids = upstream[node.task_id] - upstream[decider.task_id] - {decider.task_id}
-        return any(
-            decision.state == "success" and _deny_item(self.graph.nodes[name], node, decision) is None
-            for name in other_ids
-            if self.graph.nodes[name].rules.kind == "approval" and decider.task_id not in upstream[name]
-            for decision in evidence[name].decisions.values()
-        )
+        names = self.graph.upstream_deciders[node.task_id]
+        if node is not self.task:
+            is_join = node.trigger_rule in ACCEPT_SKIPS
+            names = frozenset(
+                n for n in names if n in node.parents or (is_join and evidence[n].is_superseded)
+            )
+        return [self.graph.nodes[name] for name in sorted(names)]
 
     def _find_displaced_gates(self, node: Node, evidence: Mapping[str, Evidence]) -> Denials:
         """Return the instances of *node* that would take a displaced approval for one that was bypassed.
@@ -265,7 +190,8 @@ class StartCheck:
             if decision.routing and decision.excludes(self.graph, decider, node)
         }
         denials = {
-            index: _deny_excluded(decider, node, decider_evidence.decisions[index]) for index in policies
+            index: decider_evidence.decisions[index].deny_excluded(decider.task_id, node.task_id)
+            for index in policies
         }
         if has_same_indexes(node, decider, decider_evidence.items):
             if node is self.task:  # The tasks before it may have finished before the edit.
@@ -320,7 +246,7 @@ class StartCheck:
             parent in self._needs[node.task_id].required or self._may_concern_item(parent, node, evidence)
         )
         if not needs_every_instance:
-            return {None: _deny_if_all_denied(instance_denials)}
+            return {None: deny_if_all_denied(instance_denials)}
         if parent.kind and node.trigger_rule in NEED_ONE_SUCCESS and None in instance_denials:
             # An item for which the Dag itself skipped the request is no vote against the others.
             upstream_denials = denials_by_task.get(parent.task_id, {None: None})
@@ -330,14 +256,15 @@ class StartCheck:
                     instance_denials.append(get_denial(upstream_denials, index))
                 else:
                     instance_denials.append(denials[index])
-        return {None: min(filter(None, instance_denials), default=None)}
+        found = filter(None, instance_denials)
+        return {None: min(found, key=lambda denial: (not denial.is_final, denial), default=None)}
 
     def _find_decider_denials(self, decider: Node, node: Node, evidence: Mapping[str, Evidence]) -> Denials:
         """Return the instances of a deciding task that have not succeeded, or that exclude *node*."""
         name = decider.task_id
         decisions = evidence[decider.task_id].decisions
         denials: Denials = {
-            index: _deny_unless_successful(name, decision) for index, decision in decisions.items()
+            index: decision.deny_unless_successful(name) for index, decision in decisions.items()
         }
         exclusion = self._find_exclusions(decider, node, evidence)
         if node.trigger_rule in START_EARLY:
@@ -357,13 +284,13 @@ class StartCheck:
         """
         indexes = evidence[summary.task_id].decisions.keys()
         denials: Denials = {}
-        for approval in self._list_relevant_deciders(summary):
+        for approval in self._list_relevant_deciders(summary, evidence):
             is_aligned = self._are_aligned(summary, approval, evidence)
             for index, decision in evidence[approval.task_id].decisions.items():
                 if decision.state not in FINISHED_STATES:
                     outdated_indexes = indexes & {index} if is_aligned else indexes
                     denials |= dict.fromkeys(
-                        outdated_indexes, _deny_unless_successful(approval.task_id, decision)
+                        outdated_indexes, decision.deny_unless_successful(approval.task_id)
                     )
         return denials
 
@@ -427,13 +354,6 @@ def get_denial(denials: Denials, index: int | None) -> Denial | None:
     return denials.get(index, denials[None])
 
 
-def _deny_if_all_denied(denials: list[Denial | None]) -> Denial | None:
-    """Return ``None`` if one alternative is allowed. Otherwise prefer a failure, which users notice."""
-    if None in denials:
-        return None
-    return min(filter(None, denials), default=None)  # "failed" sorts before "skipped".
-
-
 def _deny_join(
     join_check: JoinCheck, join: Join, index: int | None, denials_by_parent: Mapping[str, Denial | None]
 ) -> Denial | None:
@@ -447,43 +367,8 @@ def _deny_join(
         approval, join.branches[0].node.task_id, join.node.task_id
     )
     if denials:
-        denial = _deny_if_all_denied(denials)
+        denial = deny_if_all_denied(denials)
     if denial and denial.state == "skipped" and (unknown := join_check.find_unknown_choice(join, index)):
         branch_id, choice = unknown
         return reasons.fail_for_unknown_choice(approval, branch_id, choice.made_in)
     return denial
-
-
-def _deny_excluded(decider: Node, node: Node, decision: InstanceDecision) -> Denial:
-    name = decider.task_id
-    if decision.state == SUPERSEDED:
-        return reasons.stop_superseded(name, node.task_id, has_failed=decision.has_failed)
-    if node.task_id in decision.new_paths.unknown:
-        return reasons.fail_for_unknown_choice(name, name, decision.made_in)
-    return reasons.skip_by_decision(
-        name, f"the decision in {name} excludes {node.task_id}", "excluded", node.task_id
-    )
-
-
-def _deny_item(approval: Node, join: Node, decision: InstanceDecision) -> Denial | None:
-    """Return a denial if an item is pending, rejected, marked as skipped or superseded."""
-    routing = decision.routing or Routing(frozenset())
-    # With a branch for rejections, an approved item skips tasks too.
-    skips_work = routing.skipped and not picks_paths(approval)
-    if skips_work or routing.followed is not None or decision.state == SUPERSEDED:
-        return _deny_excluded(approval, join, decision)
-    return None if decision.state in FINISHED_STATES else _deny_unless_successful(approval.task_id, decision)
-
-
-def _deny_unless_successful(name: str, decision: InstanceDecision) -> Denial | None:
-    if decision.state == "success":
-        return None
-    if decision.state == DISPLACED:
-        return decision.denial
-    if decision.state == SUPERSEDED:
-        return reasons.stop_superseded(name, has_failed=decision.has_failed)
-    if decision.state == NOT_ASKED or decision.is_passed_over:
-        return reasons.skip_without_request(name)
-    if decision.state == "skipped":
-        return reasons.skip_by_decision(name, f"{name} was skipped", "skipped")
-    return reasons.fail_without_approval(name, _REASON_BY_STATE.get(decision.state or "", "is still pending"))

@@ -37,6 +37,7 @@ from airflow_handoff.server.services.audit import decisions, reading
 from airflow_handoff.server.services.lists import listing, runs
 from airflow_handoff.server.services.lists.runs import RequestPath, RunPath
 from airflow_handoff.server.services.request import StoredRequest
+from airflow_handoff.server.services.tasks import asking_again
 from airflow_handoff.server.services.users import delegations, link_revocation, reassignments
 from airflow_handoff.server.services.users.respondents import can_verify_user
 from airflow_handoff.server.slack import endpoint as slack
@@ -360,6 +361,39 @@ def hand_over(
     return models.HandedOver(
         **{"from": reassignment.delegator, "to": reassignment.receiver, "checked": is_verified}
     )
+
+
+@router.post(
+    "/dags/{dag_id}/runs/{run_id}/requests/{task_id}/ask-again",
+    responses={
+        **_READ_PROBLEMS,
+        409: {
+            "model": models.Problem,
+            "description": "The request is not closed, or its work could not run.",
+        },
+    },
+    dependencies=[JSON_ONLY],
+)
+async def ask_again(
+    task_key: Annotated[TaskKey, Depends(_parse_task_key)],
+    user: User,
+    airflow: Client,
+    body: models.AskAgain | None = None,
+) -> models.AskedAgain:
+    """Clear an approval that was not approved, and the tasks that it has kept from running."""
+    body = body or models.AskAgain(dry_run=True, rerun=[])
+    planned = await run_in_threadpool(asking_again.plan_clear, task_key, user, body.rerun)
+    if not body.dry_run:
+        await asking_again.clear_as_planned(planned, user, airflow)
+    plan = planned.plan
+    cleared, kept = (
+        [
+            models.AffectedInstance(**ti._asdict())
+            for ti in asking_again.sort_instances(instances, plan.run.graph)
+        ]
+        for instances in (plan.cleared, plan.kept)
+    )
+    return models.AskedAgain(dry_run=body.dry_run, cleared=cleared, kept=kept)
 
 
 @router.get("/audit", responses=_READ_PROBLEMS)

@@ -14,7 +14,13 @@ from urllib.parse import unquote_to_bytes
 
 from airflow_handoff._airflow.routes import START_CHECK_PROBE
 from airflow_handoff._schema.keys import CALLS, OPTIONS_HEADER, XCom
-from airflow_handoff.server.scope import AIRFLOW_CLIENT_KEY, HIDDEN_QUERY_KEY, VALIDATED_KEY, is_link_route
+from airflow_handoff.server.scope import (
+    AIRFLOW_CLIENT_KEY,
+    HIDDEN_QUERY_KEY,
+    PLANNED_CLEAR_KEY,
+    VALIDATED_KEY,
+    is_link_route,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -243,6 +249,10 @@ class HandoffMiddleware:
         """Serve a call from Handoff's endpoints, which pass on what they read."""
         if scope["method"] == "GET" and "/hitlDetails" in scope["path"]:
             await self._serve_masked(self.app, None, scope, receive, send)
+        elif PLANNED_CLEAR_KEY in scope:  # Before Airflow 3.4, the guards also delete the item's stale skip.
+            from airflow_handoff.server.middleware.marks import guard_state_changes
+
+            await guard_state_changes(self.app, scope, receive, send, marks=False, partial_clears=False)
         else:
             await self.app(scope, receive, send)
 

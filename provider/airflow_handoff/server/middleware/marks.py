@@ -24,14 +24,19 @@ from airflow_handoff._store import audit_log, dags, programs, records, task_chan
 from airflow_handoff.hitl.guards import branches, clearing
 from airflow_handoff.hitl.guards.edits import NewPaths
 from airflow_handoff.hitl.guards.graph import Graph
+from airflow_handoff.hitl.reopening.run import Endings, Run
 from airflow_handoff.server.exchanges import BufferedResponse, buffer_response, parse_json_object, replay_body
 from airflow_handoff.server.known_dags import KNOWN_DAGS, suppress_errors_without_approvals
 from airflow_handoff.server.middleware.guarded_call import GuardedCall
+from airflow_handoff.server.scope import PLANNED_CLEAR_KEY
 from airflow_handoff.server.services.lists import approval_keys
-from airflow_handoff.server.services.tasks import decisions
+from airflow_handoff.server.services.tasks import decisions, endings, slips
 
 if TYPE_CHECKING:
     from uuid import UUID
+
+    from airflow_handoff._store.airflow_types import Log
+    from airflow_handoff.server.services.tasks.asking_again import PlannedClear
 
 _BULK_RUNS_PATH = re.compile(r"/api/v2/dags/([^/]+)/dagRuns$")
 _RUN_PATH = re.compile(r"/api/v2/dags/([^/]+)/dagRuns/([^/]+)$")
@@ -109,13 +114,19 @@ class _Guard(GuardedCall):
         self._has_marked = False
         #: By Dag and run. A clear removes the records of a choice, so they are read before it.
         self._new_paths: dict[tuple[str, str], Mapping[tuple[str, int], NewPaths]] = {}
+        self._endings: dict[tuple[str, str], Endings] = {}
+        self._planned: PlannedClear | None = scope.get(PLANNED_CLEAR_KEY)
 
     def should_check_clears(self, dag_id: str, run_id: str, dag_version_id: UUID | str | None) -> bool:
         """Return whether the user's clears in this run are checked."""
+        if self._planned:
+            return True
         graph = self.read_run_graph(dag_id, run_id, dag_version_id) if self.guards_partial_clears else None
-        if graph is None or self.is_op(dag_id):
+        if graph is None:
             return False
-        self._new_paths[dag_id, run_id] = decisions.read_new_paths(graph, dag_id, run_id)
+        self._endings[dag_id, run_id] = endings.read_endings(graph, dag_id, run_id)
+        if not self.is_op(dag_id):
+            self._new_paths[dag_id, run_id] = decisions.read_new_paths(graph, dag_id, run_id)
         return True
 
     def check_success(self, ti: Any) -> None:
@@ -127,13 +138,25 @@ class _Guard(GuardedCall):
             raise HTTPException(403, reason)
         self._has_marked = True
 
-    def check_commit(self, runs: Sequence[task_changes.ChangedRun]) -> None:
+    def check_commit(self, runs: Sequence[task_changes.ChangedRun]) -> Sequence[Log]:
         """Raise 403 or 409 if a transaction must be rolled back."""
         if self.is_atomic and self._denial:
             raise HTTPException(403, self._denial)
         for run in runs:
-            if graph := self.read_run_graph(run.dag_id, run.run_id, run.dag_version_id):
-                _check_clear(graph, run, self._new_paths[run.dag_id, run.run_id])
+            instances = {key: clearing.Instance(*fields) for key, fields in run.instances_before.items()}
+            cleared = [instance for key, instance in instances.items() if key in run.cleared_keys]
+            run_key = run.dag_id, run.run_id
+            problem = None
+            if self._planned:  # Its plan has passed the other checks.
+                problem = self._planned.find_change(instances.values(), cleared)
+            elif graph := self.read_run_graph(*run_key, run.dag_version_id):
+                before = Run(graph, instances.values(), self._endings[run_key])
+                problem = slips.explain_slip(before, cleared, *run_key)
+                if problem is None and run_key in self._new_paths:
+                    _check_clear(graph, run, self._new_paths[run_key])
+            if problem:
+                raise HTTPException(409, problem)
+        return [self._planned.build_entry()] if self._planned and runs else []
 
     def find_mark_denial(self, ti: Any) -> str | None:
         """Return why the user may not mark a task instance as successful, or ``None``."""

@@ -35,6 +35,7 @@ from airflow_handoff.server.services.audit import recording
 from airflow_handoff.server.services.request import is_handled_by_handoff
 from airflow_handoff.server.services.tasks import (
     earlier_attempts,
+    endings,
     past_events,
     recovery,
     superseding,
@@ -88,6 +89,9 @@ _CALLS_WITH_ARGUMENT: dict[str, Callable[[RequestRecord, str], Any]] = {
         record, decode_json(argument)
     ),
     Call.EARLIER_DECISION: lambda record, argument: earlier_attempts.describe_earlier_decision(
+        record, decode_json(argument)
+    ),
+    Call.EARLIER_RESULT: lambda record, argument: endings.describe_earlier_result(
         record, decode_json(argument)
     ),
     Call.ONCE_RESULTS: lambda record, argument: (

@@ -25,7 +25,7 @@ from airflow_handoff._utils.text import decode_unpadded_base64
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.server.caller import BYTES_ONLY, Client, LoopIteration, User
 from airflow_handoff.server.errors import ApiError, register_database_error_handlers
-from airflow_handoff.server.pages import failures, forms, link, out_of_office, progress, users
+from airflow_handoff.server.pages import ask_again, failures, forms, link, out_of_office, progress, users
 from airflow_handoff.server.pages.html import (
     SecurityHeaders,
     build_page_query,
@@ -45,7 +45,8 @@ from airflow_handoff.server.services import uploads
 from airflow_handoff.server.services.answers import withdrawal
 from airflow_handoff.server.services.answers.answer import AnswerService
 from airflow_handoff.server.services.answers.validation import Submission
-from airflow_handoff.server.services.request import StoredRequest
+from airflow_handoff.server.services.request import RequestStatus, StoredRequest
+from airflow_handoff.server.services.tasks.asking_again import is_offered
 from airflow_handoff.server.services.users import reassignments
 from airflow_handoff.server.services.users.display_names import DisplayNames
 from airflow_handoff.server.services.users.reservations import Reviewer
@@ -113,9 +114,13 @@ def _render_request_page(
     )
     page |= view.build_account_content(page, user)
     page["is_answered"] = is_answered
+    if page["status"].kind not in ("pending", "approved") and is_offered(stored_request.record, user):
+        page["ask_again_url"] = ask_again.build_url(request, stored_request)
     if confirmation:
         is_own = confirmation.get("back") in ("", build_page_url(request, stored_request.record))
         page |= _place_confirmation(page, confirmation, is_own=is_own)
+        if is_own and stored_request.status is RequestStatus.NOT_ASKED:  # After "Ask again".
+            page["refresh"] = True
         if is_answered and is_own:
             page["follow"] = progress.build_follow_links(request, confirmation, read_position(request))
     page["history_url"] = history.find_history_url(request)
@@ -239,6 +244,24 @@ async def send_withdrawal(request: Request, task_key: TaskKeyParam, user: User, 
         )
     notice = forms.build_notice_query(user, "Request withdrawn.")
     return RedirectResponse(f"{build_page_url(request, stored_request.record)}&{notice}", 303)
+
+
+@router.get("/ask-again")
+async def preview_asking_again(request: Request, task_key: TaskKeyParam, user: User) -> Response:
+    """Show what asking a closed request again would run."""
+    stored_request = await _load_readable_request(task_key, user)
+    return await run_in_threadpool(ask_again.render_preview, request, stored_request, user)
+
+
+@router.post("/ask-again")
+async def submit_asking_again(
+    request: Request, task_key: TaskKeyParam, user: User, airflow: Client
+) -> Response:
+    """Ask a closed request again."""
+    form_data = await forms.read_form_data(request)
+    forms.verify_csrf_token(form_data, f"user:{user.get_id()}")
+    stored_request = await _load_readable_request(task_key, user)
+    return await ask_again.submit_form(request, stored_request, user, form_data, airflow)
 
 
 @router.post("/hand-over")

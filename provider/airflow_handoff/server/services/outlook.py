@@ -13,6 +13,7 @@ from airflow_handoff.hitl.guards import forecast
 from airflow_handoff.hitl.guards.consequences import Consequences, OpenRequest, TaskStates
 from airflow_handoff.hitl.guards.forecast import BlockedWork, find_blocked_work
 from airflow_handoff.hitl.guards.graph import Graph, Node, UnreadableDag, cache_on_graph
+from airflow_handoff.hitl.guards.trigger_rules import MIN_ONE_SUCCESS
 from airflow_handoff.hitl.presentation.next_steps import Survivors
 from airflow_handoff.hitl.presentation.text import humanize_id
 from airflow_handoff.server.services.request import StoredRequest
@@ -141,7 +142,7 @@ def predict_run(
     """Predict the tasks after a request from the states of the run's tasks."""
     node = graph.nodes[task_id]
     task_states = dict(known_states)
-    run = OpenRequest(graph, node, task_states)
+    run = OpenRequest(graph, node, task_states, node.rules.aligned_tasks)
     if not forecast.is_predictable(node):
         return Prediction(
             {}, blocked=find_blocked_work(run, task_states, may_fail=True), step_names=name_steps(graph)
@@ -157,10 +158,22 @@ def predict_run(
         for option, outcome in consequences.items()
     }
     if node.is_mapped:  # Most tasks after it are uncertain, only because they depend on the other items.
-        survivors = {option: Survivors(tasks.certain) for option, tasks in survivors.items()}
+        survivors = {
+            option: tasks._replace(
+                possible=tuple(name for name in tasks.possible if _ignores_item(graph.nodes[name]))
+            )
+            for option, tasks in survivors.items()
+        }
     unaffected = tuple(name for name in run.downstream_tasks if name in always_running)
     blocked = find_blocked_work(run, task_states, may_fail=may_fail)
     return Prediction(forecasts, unaffected, blocked, survivors, step_names=name_steps(graph))
+
+
+def _ignores_item(task: Node) -> bool:
+    """Return whether a task after a mapped request may do something although this item is rejected."""
+    is_shared_join = task.trigger_rule == MIN_ONE_SUCCESS and not task.is_mapped
+    accepts_skips = is_shared_join or task.trigger_rule in ("none_failed", "all_done")
+    return accepts_skips and not task.arguments.get("_is_empty")
 
 
 @cache_on_graph(max_entries=1)

@@ -55,6 +55,7 @@ _CLOCK_SLACK = timedelta(seconds=1)
 _NOTICEABLE_DELAY = timedelta(seconds=10)
 #: More reminders than this share one entry.
 _MAX_SEPARATE_REMINDERS = 3
+_MAX_REOPENINGS = 100
 _MAX_LISTED_CHANGES = 10
 _TIMES = TypeAdapter(list[AwareDatetime])
 #: Describes the old and new value of each form field.
@@ -243,6 +244,10 @@ def build_answer_timeline(
         entries += _list_unsaved_answers(all_entries, annotator.current_attempt_ids)
     if is_complete and user is not None:
         entries += _list_earlier_timeouts(recorded, formats)
+        reopenings = reading.read_entries(
+            request.task_key, Event.ASKED_AGAIN, since=since, limit=_MAX_REOPENINGS
+        )
+        entries += map(convert_log_entry, reopenings)
     answers = _AnswerList(request, recorded, outcome, annotator, formats, user)
     entries += answers.list_entries()
     return _sort_by_time(entries), _WITHHELD_MESSAGE if answers.has_withheld else None
@@ -256,6 +261,10 @@ def build_record_timeline(
     :param is_auditor: Whether the reader may see the comments, changes and channels of other users.
     """
     entries = list(_iter_other_events(recorded.entries, is_logged_in=True))
+    reopenings = reading.read_entries(
+        recorded.task_key, Event.ASKED_AGAIN, where=reader.entry_conditions, limit=_MAX_REOPENINGS
+    )
+    entries += (convert_log_entry(entry) for entry in reopenings if entry.details.ti_id == recorded.ti_id)
     entries += _list_earlier_timeouts(recorded, formats)
     for answer in recorded.answers:
         shows_input = is_auditor or reader.is_author(answer.entry)
@@ -503,6 +512,8 @@ def describe_logged_action(log_entry: AnyLogEntry) -> str:
             return f"sent the answer {', '.join(options)}" if options else "sent an answer"
         case kinds.Withdrawn():
             return "withdrew the request"
+        case kinds.AskedAgain():
+            return "asked again"
         case kinds.Marked():
             return "marked this as successful"
         case kinds.Reassigned(delegator=delegator, receiver=receiver):

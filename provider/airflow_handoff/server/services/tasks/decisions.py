@@ -12,12 +12,12 @@ from airflow_handoff._store import starts
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.guards import branches, edited_items, evidence, legacy_formats
 from airflow_handoff.hitl.guards.decisions import Evidence, InstanceDecision
-from airflow_handoff.hitl.guards.denials import Denial
+from airflow_handoff.hitl.guards.denials import Denial, Denials
 from airflow_handoff.hitl.guards.edits import NewPaths, find_new_paths
 from airflow_handoff.hitl.guards.graph import Graph, Node
 from airflow_handoff.hitl.guards.joins import Choices
 from airflow_handoff.hitl.guards.routing import ItemMatches
-from airflow_handoff.hitl.guards.start_check import Denials, StartCheck, get_denial, get_start_check
+from airflow_handoff.hitl.guards.start_check import StartCheck, get_denial, get_start_check
 from airflow_handoff.hitl.guards.task_records import TaskRecords
 from airflow_handoff.server.services.tasks.dag_versions import RunVersions
 
@@ -46,6 +46,16 @@ class Evaluation(NamedTuple):
             if not choices
             or any(choice.skipped is None and not choice.has_run for choice in choices.values())
         ]
+
+
+class _Place(NamedTuple):
+    """A task instance from which the records of other tasks are selected."""
+
+    dag_id: str
+    run_id: str
+    task_id: str
+    map_index: int = -1
+    iteration: int | None = None
 
 
 def evaluate_start(versions: RunVersions, record: RequestRecord) -> Evaluation:
@@ -121,17 +131,30 @@ def read_decisions(
     graph: Graph, record: RequestRecord, task_ids: Collection[str]
 ) -> dict[str, dict[int, InstanceDecision]]:
     """Return what these tasks have decided in the run of *record*, by task and map index."""
-    current = starts.read_run_version(record.dag_id, record.run_id)
-    if current is None or record.task_id not in graph.nodes:
+    if record.task_id not in graph.nodes:
         return {}
-    instances = _select_instances(graph, record, task_ids)
-    records_by_task = _read_records(instances, RunVersions(current, graph), _may_be_marked)
+    records_by_task = read_task_records(graph, _select_instances(graph, record, task_ids))
     return {
         name: {
             index: evidence.derive_decision(graph, graph.nodes[name], one) for index, one in records.items()
         }
         for name, records in records_by_task.items()
     }
+
+
+def read_task_records(graph: Graph, instances: starts.InstanceReader) -> dict[str, dict[int, TaskRecords]]:
+    """Return the records of some instances, by task and map index."""
+    current = starts.read_run_version(instances.dag_id, instances.run_id)
+    return _read_records(instances, RunVersions(current, graph), _may_be_marked) if current else {}
+
+
+def read_same_indexes(graph: Graph, dag_id: str, run_id: str) -> dict[str, Collection[str]]:
+    """Return the tasks that have the map indexes of each mapped decider outside a loop."""
+    deciders = [node for node in graph.nodes.values() if node.kind and node.is_mapped and not node.loop]
+    if not deciders:
+        return {}
+    items = read_recorded_items(graph, _Place(dag_id, run_id, deciders[0].task_id), deciders)
+    return {name: matches.same.keys() for name, matches in items.items()}
 
 
 def read_new_paths(graph: Graph, dag_id: str, run_id: str) -> dict[tuple[str, int], NewPaths]:
@@ -201,14 +224,17 @@ def _read_records(
 
 
 def read_recorded_items(
-    graph: Graph, record: RequestRecord, deciders: Collection[Node]
+    graph: Graph, record: RequestRecord | _Place, deciders: Collection[Node]
 ) -> dict[str, ItemMatches]:
     """Return which downstream tasks have the map indexes of each mapped task, if it has recorded that."""
     return _confirm_items(graph, record, _merge_item_records(_read_item_records(graph, record, deciders)))
 
 
 def _read_item_records(
-    graph: Graph, record: RequestRecord, deciders: Collection[Node], own_index_tasks: Collection[str] = ()
+    graph: Graph,
+    record: RequestRecord | _Place,
+    deciders: Collection[Node],
+    own_index_tasks: Collection[str] = (),
 ) -> dict[str, list[ItemMatches]]:
     """Return the distinct records of each task. There are several if the Dag was edited in between."""
     if not deciders:
@@ -227,7 +253,7 @@ def _merge_item_records(records_by_task: Mapping[str, list[ItemMatches]]) -> dic
 
 
 def _confirm_items(
-    graph: Graph, record: RequestRecord, items: Mapping[str, ItemMatches]
+    graph: Graph, record: RequestRecord | _Place, items: Mapping[str, ItemMatches]
 ) -> dict[str, ItemMatches]:
     """Keep only the matches between tasks that have the same number of instances."""
     task_ids: set[str] = set()
@@ -245,7 +271,10 @@ def _confirm_items(
 
 
 def _select_instances(
-    graph: Graph, record: RequestRecord, task_ids: Collection[str], own_index_tasks: Collection[str] = ()
+    graph: Graph,
+    record: RequestRecord | _Place,
+    task_ids: Collection[str],
+    own_index_tasks: Collection[str] = (),
 ) -> starts.InstanceReader:
     """Select the relevant iteration of each task, and only the map index of *record* for some of them."""
     iterations = {None: None, graph.nodes[record.task_id].loop: record.iteration}

@@ -10,6 +10,7 @@ from airflow_handoff._utils.text import abbreviate_names, shorten_text
 from airflow_handoff.hitl.guards.denials import DECIDED_REMEDY, NOTE_PREFIX, Denial
 from airflow_handoff.hitl.guards.graph import Graph
 from airflow_handoff.hitl.presentation.text import escape_markdown
+from airflow_handoff.hitl.reopening.run import can_ask_again
 from airflow_handoff.server.services.tasks import decisions, edited_runs, graphs
 from airflow_handoff.server.services.tasks.dag_versions import RunVersions
 
@@ -28,6 +29,7 @@ def enforce_approvals(ti_id: str) -> tuple[str, str] | None:
         if (record := records.read_attempt(ti_id)) is None:
             raise LookupError(f"Task instance {ti_id} no longer exists.")
         if denial := find_denial(RunVersions(current, graph), record):
+            denial = _advise_asking_again(graph, denial)
             _stop_task(graph, record, denial)
             if was_stopped or not denial.is_decided:
                 _update_run_note(current)
@@ -36,6 +38,14 @@ def enforce_approvals(ti_id: str) -> tuple[str, str] | None:
         notes.remove_from_task_note(ti_id, NOTE_PREFIX)
         _update_run_note(current)
     return None
+
+
+def _advise_asking_again(graph: Graph, denial: Denial) -> Denial:
+    """Replace the advice to clear an approval with Downstream, which can repeat finished work."""
+    has_ended = denial.is_decided or denial.state == "upstream_failed"
+    if denial.cause == "superseded" or not (has_ended and can_ask_again(graph.nodes[denial.approval])):
+        return denial
+    return denial._replace(remedy=f"{DECIDED_REMEDY}select Ask again on the page of {denial.approval}.")
 
 
 def find_denial(versions: RunVersions, record: RequestRecord) -> Denial | None:

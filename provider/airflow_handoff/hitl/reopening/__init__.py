@@ -1,0 +1,1 @@
+"""Ask a closed approval again, and refuse the clears that would repeat work or start none."""
