@@ -193,7 +193,7 @@
   rust: [TestContext::new, TestContext::param, TestContext::xcom, TestContext::keyed_xcom, TestContext::variable, TestContext::connection, TestContext::build]
   go: [NewTestContext]
 - do: Answer a task's questions in a test
-  python: [TestContext.run, TestAnswer]
+  python: [TestContext]
   rust: [TestContext::run, TestRun, TestAnswer::choose, TestAnswer::time_out, TestAnswer::and, TestAnswer::by, TestAnswer::field]
   go: [RunTest, TestRun]
 - do: Request an approval with a policy
