@@ -34,6 +34,7 @@ def test_the_confirmation_page_asks_whether_the_total_stays(airflow):
     asked_again.enter(KEEP_TOTALS_KEY, True).press("Approve")
     (paid,) = run.paid
     assert (paid["total"], len(paid["invoices"]), list_kept_totals(run)) == (TOTAL, 2, [["total"]])
+    assert "approved with Total unchanged" in run.open("ada").text
 
 
 def test_the_api_takes_a_confirmation_that_survives_a_retry(airflow):

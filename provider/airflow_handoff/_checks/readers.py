@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from airflow_handoff._checks import tasks
 from airflow_handoff._checks.inputs import Inputs, is_param, read_callback_inputs, read_inputs
 from airflow_handoff._checks.tasks import Problems, RequestTask
-from airflow_handoff._checks.templates import Reference
+from airflow_handoff._request.downstream.reports import find_reports
 from airflow_handoff._request.parsing import dagchecks
 from airflow_handoff._schema.keys import DECISION_KEYS, RESPONDENT, XCom
 from airflow_handoff._utils.text import abbreviate_names
@@ -47,15 +47,12 @@ class ResultReaders:
         """The tasks that act on the approval. There are none if the approval silences the finding."""
         if is_finding_ignored(self.request.task, FINDING):
             return []
+        report_ids = find_reports(self.request.task)
         return [
             task
             for task in self._later
-            if _is_work(task) and not self._is_report(task) and not is_finding_ignored(task, FINDING)
+            if _is_work(task) and task.task_id not in report_ids and not is_finding_ignored(task, FINDING)
         ]
-
-    def _is_report(self, task: Operator) -> bool:
-        outcome = Reference(self.request.task_id, ("outcome",))
-        return task.trigger_rule == "all_done" and outcome in self._inputs[task.task_id].references
 
     def list_read_paths(self) -> set[KeyPath]:
         """Return the parts of the result that any task, callback, hook or outlet may read."""

@@ -30,6 +30,7 @@ from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables.correction import CorrectionText
 from airflow_handoff.hitl.tables.review import Patch
+from airflow_handoff.hitl.tables.stated_totals import format_total_name
 from airflow_handoff.server.models import TimelineEvent
 from airflow_handoff.server.pages.table.index import load_table
 from airflow_handoff.server.pages.task_facts import read_requester_name
@@ -545,10 +546,11 @@ def _add_answer_details(entry: TimelineEntry, answer: kinds.Answer, answered_at:
     sent_at = None
     if answer.arrived_at is not None and answered_at - answer.arrived_at > _NOTICEABLE_DELAY:
         sent_at = answer.arrived_at
+    kept_totals = " and ".join(map(format_total_name, answer.kept_totals))
     return TimelineEntry(
         answered_at,
         entry.user,
-        entry.action,
+        f"{entry.action} with {kept_totals} unchanged" if kept_totals else entry.action,
         comment=answer.comment or None,
         notes=[f"via {channels.describe_channel(answer.channel)}"] if answer.channel else [],
         other_users=[("for", answer.on_behalf_of.name)] if answer.on_behalf_of else [],
