@@ -103,7 +103,7 @@ async def submit_form(
         if current.record.ti_id == stored_request.record.ti_id:  # Otherwise it was a double click.
             notice = Notice("bad", error.detail)
             return await run_in_threadpool(render_preview, request, current, user, rerun, notice)
-    return _redirect(request, stored_request, user, "Asked again.", "The request opens in a moment.")
+    return _redirect(request, stored_request, user, "Asked again.", "The earlier answers no longer count.")
 
 
 def _redirect(
