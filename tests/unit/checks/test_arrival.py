@@ -157,6 +157,9 @@ ARRIVES = {
     "mapped task": lambda: pay.override(task_id="each")(review(INVOICE).map(str)),
     "asset": lambda: pay(review(INVOICE, outlets=[Asset("invoices")])["to"]),
     "only a report": lambda: pay.override(trigger_rule="all_done")(review(INVOICE)["outcome"]),
+    "a task that sends the report": lambda: book(
+        pay.override(trigger_rule="all_done")(review(INVOICE)["outcome"])
+    ),
     "only an end marker": lambda: review(INVOICE) >> EmptyOperator(task_id="end"),
     "only a rejection's branch": lambda: review(INVOICE, on_reject="branch:pay") >> pay(420),
     "silenced": lambda: pay(ignore_findings(review(INVOICE), "uncorrected-input")["to"]),
