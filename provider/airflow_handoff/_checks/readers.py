@@ -47,7 +47,6 @@ class ResultReaders:
         """The tasks that act on the approval. There are none if the approval silences the finding."""
         if is_finding_ignored(self.request.task, FINDING):
             return []
-        report_ids = find_reports(self.request.task)
         reports = [self.request.dag.get_task(name) for name in find_reports(self.request.task)]
         report_ids = {
             name for task in reports for name in (task.task_id, *task.get_flat_relative_ids(upstream=False))
