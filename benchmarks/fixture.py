@@ -58,7 +58,11 @@ def measure_seconds(checkout: Path) -> dict[str, float]:
             "PYTHONPATH": str(checkout.resolve() / "provider"),
         }
         command = [sys.executable, "-m", "pytest", "-q", "-p", "no:randomly", "-p", "no:asyncio"]
-        subprocess.run(command, cwd=project, env=environment, check=True, stdout=sys.stderr)
+        environment.pop("PYTHONDONTWRITEBYTECODE", None)
+        for selection in (["-k", "first"], []):  # The first run compiles the modules.
+            subprocess.run(
+                [*command, *selection], cwd=project, env=environment, check=True, stdout=sys.stderr
+            )
         seconds = json.loads((project / "seconds.json").read_text())
     return {
         "The first test, with pytest's start": seconds.pop("first"),
