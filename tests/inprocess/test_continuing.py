@@ -83,6 +83,25 @@ def test_unanswered_request_does_not_hold_back_other_answers(human):
     assert [request.subject for request in run.asked] == ["A", "B", "A"]
 
 
+def test_asking_again_pays_only_the_item_that_was_rejected(human):
+    """A finished report is repeated only if it is named."""
+    paid, reports = [], []
+    with DAG("asking_again") as flow:
+        items = task(task_id="items")(lambda: ["A", "B"])()
+        ask = ApprovalOperator.partial(task_id="ask").expand(subject=items)
+        pay = task(task_id="pay")(lambda item: paid.append(item)).expand(item=items)
+        report = task(task_id="report", trigger_rule="all_done")(lambda: reports.append(list(paid)))
+        ask >> pay >> report()
+    human.will("ask", "Reject", map_index=0)
+    human.will("ask", "Approve", map_index=1)
+    run = human.run(flow)
+    with pytest.raises(CallRefused, match="409"):
+        human.resume(run, ask_again=("ask", 1))
+    human.will("ask", "Approve", map_index=0)
+    run = human.resume(run, ask_again=("ask", 0), rerun=["report"])
+    assert (run.state, reports) == ("success", [["B"], ["B", "A"]])
+
+
 def test_clear_includes_downstream_and_meets_the_guards(human):
     """Clearing only the skipped task must not pay."""
     paid = []
