@@ -12,7 +12,16 @@ from airflow.models.taskinstance import TaskInstance, clear_task_instances
 from airflow.sdk import task
 from airflow.utils.session import create_session
 from dev.payments import add_step, invoices, pay, review
-from tests.model.batches import BOUNCING, SHAPES, Batch, ask_each, build_output, with_report
+from tests.model.batches import (
+    BOUNCING,
+    MIN_ONE,
+    SHAPES,
+    Batch,
+    ask_each,
+    build_group,
+    build_output,
+    with_report,
+)
 from tests.model.run import Forms
 
 from airflow_handoff.compat.versions import HAS_REGIONS
@@ -59,6 +68,19 @@ def test_clearing_one_step_of_a_chain_with_downstream_is_refused(airflow):
     assert_refused(run.clear(["book", 1], include_downstream=True), "repeat pay")
     assert run.clear(["book", 1], ["pay", 1]).is_success
     assert run.paid == ["B", "C", "C"]
+
+
+@pytest.mark.compat
+def test_clear_that_would_repeat_one_task_for_all_results_is_refused(airflow):
+    def build():
+        _, paid = build_group()
+        task(task_id="bank", trigger_rule=MIN_ONE)(lambda results: None)(paid)
+        paid >> add_step("notify", trigger_rule=MIN_ONE)
+
+    run = Batch(airflow, build)
+    run.decide("nyy")
+    assert_refused(run.clear(["ask", 0], include_downstream=True), "repeat bank for", "Ask again")
+    assert run.clear(["ask", 0], ["pay", 0], "notify").is_success
 
 
 @pytest.mark.compat
@@ -159,6 +181,12 @@ def test_item_that_a_user_has_skipped_stays_skipped(airflow):
     assert run.ask_again(0).is_success
     run.decide("y")
     assert run.paid == ["C", "A"]
+
+
+def test_request_that_was_never_asked_names_the_earlier_one(airflow):
+    run = Batch(airflow, lambda: ask() >> ask("cfo") >> pay(1))
+    run.answer("ask", "Reject")
+    assert_refused(run.ask_again(task_id="cfo"), "never asked", "If that is ask,")
 
 
 def test_summary_and_its_work_are_cleared(airflow):

@@ -20,6 +20,8 @@ from tests.model.batches import (
 from tests.model.test_next_steps import read_sentences
 from tests.tiers import mark_full
 
+from airflow_handoff.operators.hitl import ApprovalSummaryOperator
+
 pytestmark = pytest.mark.filterwarnings("ignore:Dag .*:UserWarning")
 
 
@@ -218,3 +220,14 @@ def test_report_of_a_single_approval_runs_after_a_rejection(airflow):
     run = Batch(airflow, build)
     run.answer("ask", "Reject")
     assert run.paid == ["rejected"]
+
+
+def test_report_runs_after_a_summary_has_rejected(airflow):
+    def build():
+        ask = ask_each()
+        summary = ApprovalSummaryOperator(task_id="count", require="majority")
+        ask >> summary >> [pay("all"), report(ask.output["outcome"])]
+
+    run = Batch(airflow, build)
+    run.decide("nyn")
+    assert (run.paid, run.reports) == ([], [["rejected", "approved", "rejected"]])

@@ -21,9 +21,11 @@ def test_parent_promotes_only_the_version_that_its_child_approved(stack):
     stack.wait_dag("staging")
     first, second = (start_version(stack, version) for version in ("1", "2"))
     stack.answer("staging", "version_2", "approve", "Approve").raise_for_status()
-    assert (stack.wait_run("promotion", first), stack.wait_run("promotion", second)) == (
-        "failed",
-        "success",
-    )
+    stack.wait_run("staging", "version_1")
+    assert stack.states("staging", "version_1") == {
+        "approve": "failed",
+        "deploy": "upstream_failed",
+        "rollback": "upstream_failed",
+    }, stack.task_log("staging", "version_1", "approve")
+    assert [stack.wait_run("promotion", run_id) for run_id in (first, second)] == ["failed", "success"]
     assert [stack.xcom("promotion", run_id, "promote") for run_id in (first, second)] == [None, "2"]
-    assert stack.states("staging", "version_1")["rollback"] == "upstream_failed"

@@ -145,7 +145,8 @@ def build_summary_record(task: Operator) -> task_rules.TaskRules:
     rules = task_rules.build_task_rules(arguments, unknown)
     names = to_string_list(arguments["of"] or ()) if is_literal(arguments["of"]) else []
     counted_ids = tuple(dagchecks.find_upstream_id(task, name) or name for name in names)
-    return _add_joins(msgspec.structs.replace(rules, counted_tasks=counted_ids), task)
+    reports = tuple(find_reports(task, counted_ids or task.upstream_task_ids))
+    return _add_joins(msgspec.structs.replace(rules, counted_tasks=counted_ids, reports=reports), task)
 
 
 def _add_joins(rules: task_rules.TaskRules, task: Operator) -> task_rules.TaskRules:

@@ -21,20 +21,23 @@ _FORMATTED_REFERENCES = (
 )
 
 
-def find_reports(approval: Operator) -> list[str]:
+def find_reports(approval: Operator, counted_ids: Collection[str] = ()) -> list[str]:
     """Return the IDs of the direct downstream tasks that are reports.
 
     A report is an unmapped task with its own ``all_done`` that takes the approval's ``outcome``. Every task
     after it uses its result, is empty or is a teardown, and none is mapped. Otherwise it may lead to work.
+
+    :param counted_ids: For a summary, the tasks whose outcomes a report may take instead.
     """
     if not approval.downstream_task_ids:  # The task may not belong to a Dag.
         return []
+    outcomes = {(task_id, "outcome") for task_id in (approval.task_id, *counted_ids)}
     return sorted(
         task.task_id
         for task in approval.get_direct_relatives(upstream=False)
         if task.trigger_rule == "all_done"
         and not (inherits_trigger_rule(task) or _is_mapped(task))
-        and (approval.task_id, "outcome") in _iter_references(task)
+        and not outcomes.isdisjoint(_iter_references(task))
         and _leads_to_no_work(task)
     )
 

@@ -318,8 +318,9 @@ def _list_skippable_tasks(graph: Graph, task: Node) -> Collection[str]:
         return ()
     names = graph.find_relatives(task.task_id, upstream=False) if all_levels else task.children
     if task.kind == "decision" and not picks_paths(task):
-        reports = () if all_levels else task.rules.reports
-        names = {name for name in names if graph.nodes[name].kind != "summary" and name not in reports}
+        names = {name for name in names if graph.nodes[name].kind != "summary"}
+    if not all_levels:
+        names = set(names).difference(task.rules.reports)
     return {name for name in names if not graph.nodes[name].arguments.get("is_teardown")}
 
 

@@ -18,7 +18,7 @@ from airflow_handoff.hitl.guards import clearing
 from airflow_handoff.hitl.guards.clearing import Instance
 from airflow_handoff.hitl.guards.graph import Graph, UnreadableDag
 from airflow_handoff.hitl.reopening.plan import Reopening
-from airflow_handoff.hitl.reopening.run import Run, can_ask_again
+from airflow_handoff.hitl.reopening.run import STOPPED_STATES, Run, can_ask_again
 from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.scope import PLANNED_CLEAR_KEY
@@ -122,8 +122,7 @@ def plan_clear(task_key: TaskKey, user: BaseUser, rerun: Collection[str]) -> Pla
     run = Run(graph, endings.read_instances(dag_id, run_id), endings.read_endings(graph, dag_id, run_id))
     request = next((ti for ti in run.by_task[record.task_id] if ti.map_index == record.map_index), None)
     if request is None or (record.task_id, record.map_index) not in run.endings.unapproved:
-        text = "Only a request that was rejected, has expired, was withdrawn or was skipped can ask again."
-        raise ApiError(409, f"{text} This one is open, approved or superseded, or has been asked again.")
+        raise ApiError(409, _explain_other_state(graph, record))
     ran_ids = {instance.task_id for instance in Reopening(run, request).kept}
     plan = Reopening(run, request, rerun)
     if plan.full_ids and not slips.has_place(plan, dag_id, run_id):
@@ -134,6 +133,17 @@ def plan_clear(task_key: TaskKey, user: BaseUser, rerun: Collection[str]) -> Pla
         raise ApiError(400, text)
     _check_plan(plan)
     return PlannedClear(record, plan, rerun, str(user.get_name()))
+
+
+def _explain_other_state(graph: Graph, record: RequestRecord) -> str:
+    text = "Only a request that was rejected, has expired, was withdrawn or was marked can ask again."
+    if record.row is not None or record.state not in STOPPED_STATES:
+        return f"{text} This one is open, approved or superseded, or has been asked again."
+    text = f"{text} This one was never asked, because of a task before it."
+    earlier_ids = [
+        name for name in graph.upstream_deciders[record.task_id] if can_ask_again(graph.nodes[name])
+    ]
+    return f"{text} If that is {_list_names(earlier_ids)}, ask that again." if earlier_ids else text
 
 
 def _check_plan(plan: Reopening) -> None:
