@@ -69,3 +69,12 @@ def test_test_context(sdk):
 def test_version_matches_the_package_metadata(sdk):
     """Bundles record ``__version__``, and the conformance evidence records the version in the metadata."""
     assert f'version = "{sdk.__version__}"' in (python_sdk_path().parent / "pyproject.toml").read_text()
+
+
+def test_test_context_runs_an_async_task(sdk):
+    """So does a worker."""
+
+    async def double(number: int):
+        return 2 * number
+
+    assert sdk.TestContext().run(double, number=2) == 4

@@ -7,6 +7,7 @@ from typing import Any, Dict, Mapping, Sequence
 from airflow_handoff_sdk.binding import bind
 from airflow_handoff_sdk.context import Context, _context_stack
 from airflow_handoff_sdk.errors import SdkError, supervisor_error
+from airflow_handoff_sdk.execution import await_result
 from airflow_handoff_sdk.forms import Form
 from airflow_handoff_sdk.jsonsafe import revive, serialize
 from airflow_handoff_sdk.msgpack import packb, unpackb
@@ -151,7 +152,7 @@ class TestContext(Context):
     def _call(self, function: Any, arguments: Body) -> Any:
         _context_stack.append(self)
         try:
-            result = function(**bind(function, self, revive(serialize(arguments))))
+            result = await_result(function(**bind(function, self, revive(serialize(arguments)))))
         except (Suspend, Skip) as outcome:
             self.replay.check_unread_answers(may_fail=isinstance(outcome, Suspend))
             raise
