@@ -8,9 +8,12 @@ import re
 import pytest
 from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import Asset, task
+from airflow.sdk.bases.xcom import BaseXCom
 from dev.payments import Payments, add_step, pay
 from tests.model.test_next_steps import read_effects
 
+from airflow_handoff._schema.keys import XCom
+from airflow_handoff.compat import comms
 from airflow_handoff.findings import ignore_findings
 from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalSummaryOperator, HITLOperator
 from airflow_handoff.testing.report import Report
@@ -152,14 +155,29 @@ def test_every_reader_stops_what_a_rejection_stops(airflow, shape, rule, argumen
 # -- Superseding
 
 
+def store_outcomes_elsewhere(monkeypatch):
+    """Act like an XCom backend, of whose values the API server sees only a reference."""
+    serialize = BaseXCom.serialize_value
+
+    def serialize_reference(value, *, key=None, **place):
+        return "s3://xcoms/1" if key == XCom.OUTCOME else serialize(value, key=key, **place)
+
+    monkeypatch.setattr(BaseXCom, "serialize_value", staticmethod(serialize_reference))
+    monkeypatch.setattr(comms, "has_custom_xcom_backend", lambda: True)
+
+
 @pytest.mark.compat
-@pytest.mark.parametrize("start_check", ["True", "False"])
-def test_superseded_request_fails_without_retries_and_starts_no_rollback(airflow, configure, start_check):
+@pytest.mark.parametrize(("start_check", "has_backend"), [("True", False), ("True", True), ("False", False)])
+def test_superseded_request_fails_without_retries_and_starts_no_rollback(
+    airflow, configure, monkeypatch, start_check, has_backend
+):
     def build():
         ask = ApprovalOperator(task_id="ask", subject="Deploy?", supersede=True, on_reject="fail", retries=2)
         ask >> pay("deploy") >> pay.override(task_id="rollback", trigger_rule="one_failed")("rollback")
 
     configure("start_check", start_check)
+    if has_backend:
+        store_outcomes_elsewhere(monkeypatch)
     run = Payments(airflow, build)
     approve(run, start_run(run, "S"))
     assert (run.state("ask"), run.paid) == ("failed", ["deploy"])

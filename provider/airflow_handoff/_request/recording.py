@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 _UNANSWERED_OUTCOMES = ("timed_out", "withdrawn", "superseded", "refused")
 #: The fields of an outcome that are also stored in the database if there is a custom XCom backend.
 _SUMMARY_FIELDS = (
+    "ti_id",
     "approval_key",
     "outcome",
     "code",
