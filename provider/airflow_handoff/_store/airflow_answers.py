@@ -80,11 +80,19 @@ def read_confirming_attempts(entry_ids: Collection[int]) -> dict[int, str | None
     }
 
 
+def has_answers(filters: RequestFilters) -> bool:
+    """Return whether a period has any such entry. This is quicker than planning the other queries."""
+    in_period = match_time_range(Log.dttm, filters.since, filters.until)
+    return bool(fetch_rows(select(Log.id).where(match_written_by_airflow(), *in_period).limit(1)))
+
+
 def count_answers(filters: RequestFilters, *, only_bypassed: bool) -> dict[tuple[str, str], int]:
     """Count the answers that Handoff has not seen, by Dag and task. Some of them may have failed.
 
     :param only_bypassed: Whether to count only those to Handoff's own requests.
     """
+    if not has_answers(filters):
+        return {}
     query = select(Log.dag_id, Log.task_id, func.count()).where(
         match_written_by_airflow(),
         *filters.build_conditions(Log),

@@ -56,6 +56,9 @@ def select_comparable_ids(log_table: Any, id_column: Any = TI.id) -> tuple[Any, 
 def match_current_attempt(log_table: Any) -> Any:
     """Match the entries that have the ID of the current attempt."""
     current_id, logged_id = select_comparable_ids(log_table)
+    if HAS_REGIONS:  # Most entries also have it in a column, which need not be decompressed.
+        has_id = func.coalesce(log_table.task_instance_id == TI.id, false())
+        return has_id | (current_id == logged_id)
     return current_id == logged_id
 
 

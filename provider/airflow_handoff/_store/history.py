@@ -148,11 +148,11 @@ def _list_other_queries(filters: RequestFilters) -> list[tuple[Source, AnySelect
             _select_unlogged(earlier, filters, earlier.detail.responded_at),
             _select_unlogged(earlier, filters, earlier.task.end_date).where(earlier.match_overdue()),
         ]
-    return [
-        (Source.ENTRIES, _select_logged(filters)),
-        *((Source.UNLOGGED_ROW, query) for query in row_queries),
-        (Source.UNCONFIRMED, _select_unconfirmed(filters)),
-    ]
+    queries = [(Source.ENTRIES, _select_logged(filters))]
+    queries += [(Source.UNLOGGED_ROW, query) for query in row_queries]
+    if airflow_answers.has_answers(filters):
+        queries.append((Source.UNCONFIRMED, _select_unconfirmed(filters)))
+    return queries
 
 
 def read_dag_ids() -> set[str]:
