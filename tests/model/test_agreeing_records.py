@@ -155,10 +155,9 @@ def test_generated_histories_agree(airflow, give_dags_to_team, seed, has_teams):
         assert compare_channels(run, local) == sorted(first.decisions)
     check(first.decisions, [])
     assert {row["requester"] for row in download_csv(run, "admin")[0] if row["subject"]} == {"rita"}
-    assert (
-        ", all requested by <bdi>you"
-        in airflow.call("rita", "GET", f"/handoff/history?dag={run.dag_id}").text
-    )
+    if all(subject for subject, _ in first.decisions):  # An answer that is not confirmed has no requester.
+        history = airflow.call("rita", "GET", f"/handoff/history?dag={run.dag_id}").text
+        assert ", all requested by <bdi>you" in history
     own_rows, response = download_csv(run, "ada")
     assert {row["who"] for row in own_rows} <= {"ada"}
     assert "my-answers" in response.headers["content-disposition"]

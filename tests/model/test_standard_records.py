@@ -62,6 +62,19 @@ def test_a_rejection_before_a_clear_stays_on_record(airflow):
     assert ["Rejected" in row for row in read_list_rows(run, approver="ada")] == [True]
 
 
+def test_tries_may_be_answered_in_either_place(airflow):
+    run = start(airflow)
+    answer_in_handoff(run, "Reject")
+    run.clear("ask")
+    run.answer("ask", "Approve", user="bob")
+    assert len(read_list_rows(run)) == 2
+    run.clear("ask")
+    answer_in_handoff(run, "Approve")
+    expected = [("ada", "Approve"), ("ada", "Reject"), ("bob", "Approve")]
+    assert sorted(read_columns(run, "who", "chosen_options")) == expected
+    assert len(read_list_rows(run)) == len(read_entries(run)) == 3
+
+
 def test_an_answer_without_a_row_is_not_confirmed(airflow):
     run = start(airflow, params={"account": "none"})
     run.answer("ask", "Approve", account="DE89")

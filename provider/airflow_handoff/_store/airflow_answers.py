@@ -44,7 +44,7 @@ def _match_own_fields() -> Any:
 @cache_by_dialect
 def match_unconfirmed() -> Any:
     """Match the answers of which nothing else is known. The query needs ``tries.include_all``."""
-    is_unconfirmed = [~_select_confirming_tries(source).exists() for source in _list_sources()]
+    is_unconfirmed = [~_select_confirming_tries(source).exists() for source in tries.list_tables()]
     return and_(match_written_by_airflow(), ~_match_forwarded(), ~_match_bypassed(), *is_unconfirmed)
 
 
@@ -53,7 +53,7 @@ def match_confirmed(list_conditions: Callable[[tries.Tries], Sequence[Any]]) -> 
     return or_(
         *(
             _select_confirming_tries(source).where(*list_conditions(source)).exists()
-            for source in _list_sources()
+            for source in tries.list_tables()
         )
     )
 
@@ -72,7 +72,9 @@ def read_by_id(entry_ids: Collection[int]) -> list[audit_log.AnyLogEntry]:
 
 def read_confirming_attempts(entry_ids: Collection[int]) -> dict[int, str | None]:
     """Map entries to the attempt that confirms them, if any. Omit those that Handoff has recorded."""
-    attempt_ids = [_select_confirming_tries(source).limit(1).scalar_subquery() for source in _list_sources()]
+    attempt_ids = [
+        _select_confirming_tries(source).limit(1).scalar_subquery() for source in tries.list_tables()
+    ]
     query = select(Log.id, *attempt_ids).where(Log.id.in_(entry_ids), ~_match_forwarded(), ~_match_bypassed())
     return {
         entry_id: next((str(ti_id) for ti_id in ti_ids if ti_id), None)
@@ -104,10 +106,6 @@ def count_answers(filters: RequestFilters, *, only_bypassed: bool) -> dict[tuple
         query = query.where(_match_bypassed())
     rows = fetch_rows(query.group_by(Log.dag_id, Log.task_id))
     return {(dag_id, task_id): count for dag_id, task_id, count in rows}
-
-
-def _list_sources() -> list[tries.Tries]:
-    return [tries.get_current_tries(), *tries.list_earlier_tries()]
 
 
 def _select_confirming_tries(source: tries.Tries) -> AnySelect:

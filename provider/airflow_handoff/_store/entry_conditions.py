@@ -19,7 +19,7 @@ from airflow_handoff._store.sql import (
     select_json_between,
     select_text_after,
 )
-from airflow_handoff.compat.versions import HAS_REGIONS
+from airflow_handoff.compat.versions import HAS_REGIONS, HAS_REPLACED_QUESTIONS
 
 if TYPE_CHECKING:
     from sqlalchemy.sql import ColumnElement
@@ -69,9 +69,13 @@ def match_answered_row(log_table: Any) -> ColumnElement[bool]:
     """
     from airflow.models.hitl import HITLDetail
 
+    is_since = HITLDetail.created_at <= log_table.dttm
+    if not HAS_REPLACED_QUESTIONS:  # Another provider's row also keeps its time of creation after that.
+        is_forwarded = log_table.extra.contains('"expects_outcome": false')
+        is_since &= (HITLDetail.responded_at <= log_table.dttm) | ~is_forwarded
     return and_(
         HITLDetail.responded_at.is_not(None),
-        HITLDetail.created_at <= log_table.dttm,
+        is_since,
         build_map_index_column() == log_table.map_index,
         build_iteration_column().is_(None),
     )

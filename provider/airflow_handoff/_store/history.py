@@ -8,7 +8,7 @@ from __future__ import annotations
 import heapq
 import json
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
 from enum import StrEnum
@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from airflow.models.dagrun import DagRun
 from airflow.models.log import Log
 from airflow.models.taskinstance import TaskInstance as TI
-from sqlalchemy import Text, and_, cast, false, func, null, or_, select, tuple_
+from sqlalchemy import Text, and_, case, cast, false, func, literal, null, or_, select, tuple_
 from sqlalchemy.orm import aliased
 
 from airflow_handoff._schema.keys import Event
@@ -126,47 +126,41 @@ def read_keys(filters: RequestFilters, order: Order, limit: int) -> list[ClosedR
             return key.subject, key.last_activity_at
         return "", key.last_activity_at
 
-    answered_keys = _fetch_sorted_keys(_select_answered(filters), Source.ANSWERED_ROW, order, limit)
+    answered_keys = _fetch_sorted_keys(_select_answered(filters), order, limit)
     if order == "newest" and len(answered_keys) == limit:
         filters = replace(
             filters, since=answered_keys[-1].last_activity_at
         )  # Older entries cannot be in the result.
     elif order == "oldest" and len(answered_keys) == limit:
         filters = replace(filters, until=answered_keys[-1].last_activity_at)
-    other_keys = [
-        _fetch_sorted_keys(query, source, order, limit) for source, query in _list_other_queries(filters)
-    ]
+    other_keys = [_fetch_sorted_keys(query, order, limit) for query in _list_other_queries(filters)]
     return list(heapq.merge(answered_keys, *other_keys, key=get_sort_key, reverse=order == "newest"))[:limit]
 
 
-def _list_other_queries(filters: RequestFilters) -> list[tuple[Source, AnySelect]]:
-    current = tries.get_current_tries()
-    has_failed = current.detail.responded_at.is_(None) & (TI.state == "failed")
-    row_queries = [_select_unlogged(current, filters, TI.end_date).where(has_failed)]
-    for earlier in tries.list_earlier_tries():
-        row_queries += [
-            _select_unlogged(earlier, filters, earlier.detail.responded_at),
-            _select_unlogged(earlier, filters, earlier.task.end_date).where(earlier.match_overdue()),
-        ]
-    queries = [(Source.ENTRIES, _select_logged(filters))]
-    queries += [(Source.UNLOGGED_ROW, query) for query in row_queries]
+def _list_other_queries(filters: RequestFilters) -> Iterator[AnySelect]:
+    yield _select_logged(filters)
+    for table in tries.list_tables():
+        # A try that was cleared while it waited also counts as failed.
+        is_listed = table.match_failed() & (table.is_current | table.match_overdue())
+        yield _select_unlogged(table, filters, table.task.end_date).where(is_listed)
+    for earlier in () if HAS_REGIONS else tries.list_earlier_tries():
+        yield _select_unlogged(earlier, filters, earlier.detail.responded_at)
     if airflow_answers.has_answers(filters):
-        queries.append((Source.UNCONFIRMED, _select_unconfirmed(filters)))
-    return queries
+        yield _select_unconfirmed(filters)
 
 
 def read_dag_ids() -> set[str]:
     """Return the Dags that have any request."""
-    rows = fetch_rows(select_requests(RequestFilters(), TI.dag_id).distinct())
-    for earlier in tries.list_earlier_tries():
-        rows += fetch_rows(earlier.select(earlier.task.dag_id).distinct())
+    rows = [
+        row for table in tries.list_tables() for row in fetch_rows(table.select(table.task.dag_id).distinct())
+    ]
     return {dag_id for (dag_id,) in rows} | audit_log.read_audited_dags((*EVENTS, Event.AIRFLOW_ANSWER))
 
 
 def count_unlogged_timeouts(filters: RequestFilters) -> Counter[tuple[str, str]]:
     """Count the timeouts that only a HITL row has, by Dag and task."""
     counts = Counter[tuple[str, str]]()
-    for source in (tries.get_current_tries(), *tries.list_earlier_tries()):
+    for source in tries.list_tables():
         has_no_user = func.coalesce(cast(source.detail.responded_by, Text), "null") == "null"
         for query in (
             _select_unlogged(source, filters, source.detail.responded_at).where(has_no_user),
@@ -242,30 +236,35 @@ def build_entry_conditions(filters: RequestFilters) -> list[Any]:
     ]
 
 
-def _fetch_sorted_keys(query: AnySelect, source: Source, order: Order, limit: int) -> list[ClosedRequestKey]:
+def _fetch_sorted_keys(query: AnySelect, order: Order, limit: int) -> list[ClosedRequestKey]:
     ti_id, dag_id, _, _, last_activity_at, subject, *_ = query.selected_columns
     leading_columns = {"dag": [dag_id], "subject": [subject]}.get(order, [])
     time_order = last_activity_at.desc() if order == "newest" else last_activity_at
     query = sort_query(query, *leading_columns, time_order, ti_id).limit(limit)
-    return [ClosedRequestKey._make((*row, source)) for row in fetch_rows(query)]
+    return [ClosedRequestKey._make((*columns, Source(source))) for *columns, source in fetch_rows(query)]
 
 
 def _select_answered(filters: RequestFilters) -> AnySelect:
     from airflow.models.hitl import HITLDetail
 
+    current = tries.get_current_tries()
     task_columns = (HITLDetail.ti_id, TI.dag_id, TI.run_id, TI.task_id)
     detail_columns = (
         HITLDetail.responded_at,
         func.substr(HITLDetail.subject, 1, 100),
-        TI.state.in_((*ACTIVE_STATES, "up_for_retry")),
+        TI.state.in_((*ACTIVE_STATES, "up_for_retry")) & current.is_current,
     )
+    source = case((current.is_current, Source.ANSWERED_ROW.value), else_=Source.UNLOGGED_ROW.value)
     query = select_requests(
         replace(filters, text=""),
         *task_columns,
         *detail_columns,
         build_map_index_column(),
         TI.try_number,
+        source,
     )
+    if HAS_REGIONS:  # The earlier tries would otherwise need a second scan.
+        query = tries.include_all(query.where(current.is_current | current.match_unlogged()))
     query = query.where(
         HITLDetail.responded_at.is_not(None),
         *match_time_range(HITLDetail.responded_at, filters.since, filters.until),
@@ -289,7 +288,9 @@ def _select_unlogged(source: tries.Tries, filters: RequestFilters, closed_at: An
     task = source.task
     columns = (source.id, task.dag_id, task.run_id, task.task_id, closed_at)
     subject = func.substr(source.detail.subject, 1, 100)
-    query = source.select(*columns, subject, false(), source.map_index, task.try_number).where(
+    query = source.select(
+        *columns, subject, false(), source.map_index, task.try_number, literal(Source.UNLOGGED_ROW.value)
+    ).where(
         closed_at.is_not(None),
         *match_time_range(closed_at, filters.since, filters.until),
         *filters.build_conditions(task),
@@ -309,7 +310,13 @@ def _match_words_in_try(source: tries.Tries, filters: RequestFilters) -> list[An
 def _select_unconfirmed(filters: RequestFilters) -> AnySelect:
     """Airflow's entry has no question, and its values are not shown, so only its origin is searched."""
     columns = (Log.id, Log.dag_id, Log.run_id, Log.task_id, Log.dttm, Log.task_id.label("subject"))
-    query = select(*columns, false(), null().label("map_index"), null().label("try_number")).where(
+    query = select(
+        *columns,
+        false(),
+        null().label("map_index"),
+        null().label("try_number"),
+        literal(Source.UNCONFIRMED.value),
+    ).where(
         airflow_answers.match_unconfirmed(),
         *filters.build_conditions(Log),
         *filters.entry_conditions,
@@ -443,7 +450,9 @@ def _select_last_entries() -> AnySelect:
     )
     subject = select_text_after(Log.extra, _SUBJECT_MARKER, 100)
     task = (select_attempt_id(Log), Log.dag_id, Log.run_id, Log.task_id)
-    return select(*task, Log.dttm, subject, false(), Log.map_index, Log.try_number).where(
+    return select(
+        *task, Log.dttm, subject, false(), Log.map_index, Log.try_number, literal(Source.ENTRIES.value)
+    ).where(
         Log.event.in_((*DESCRIBING_EVENTS, Event.WITHDRAWN)),
         ~_match_hitl_row(),
         ~later_entries.exists(),

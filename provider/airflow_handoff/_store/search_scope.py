@@ -15,7 +15,7 @@ from airflow.models.dag import DagModel
 from airflow.models.dagrun import DagRun
 from airflow.models.log import Log
 from airflow.models.taskinstance import TaskInstance as TI
-from sqlalchemy import Text, cast, func, or_, select, true
+from sqlalchemy import Text, cast, func, or_, select
 
 from airflow_handoff._store import airflow_answers, history, tries
 from airflow_handoff._store.inbox import (
@@ -25,7 +25,6 @@ from airflow_handoff._store.inbox import (
     select_requests,
 )
 from airflow_handoff._store.sql import fetch_rows, get_dialect
-from airflow_handoff.compat.versions import HAS_REGIONS
 
 if TYPE_CHECKING:
     from airflow_handoff._store.sql import AnySelect
@@ -87,10 +86,7 @@ def _list_scans(filters: RequestFilters, fragment: str) -> list[AnySelect]:
     )
     answered = select_requests(filters, TI.dag_id, TI.run_id).where(HITLDetail.responded_at.is_not(None))
     in_results = answered.where(TI.next_method.is_not(None), _match_any(fragment, select_pending_result()))
-    current = tries.get_current_tries()
-    # Airflow 3.4 has all tries in the same tables.
-    sources = [current._replace(condition=true())] if HAS_REGIONS else [current, *tries.list_earlier_tries()]
-    in_rows = [_scan_closed_rows(source, filters, fragment) for source in sources]
+    in_rows = [_scan_closed_rows(source, filters, fragment) for source in tries.list_tables()]
     return [in_entries, in_ids, *in_rows, in_results]
 
 

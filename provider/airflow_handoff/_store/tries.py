@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from airflow.models.dagrun import DagRun
 from airflow.models.log import Log
 from airflow.models.taskinstance import TaskInstance as TI
-from sqlalchemy import null, select, true
+from sqlalchemy import false, func, null, select, true
 from sqlalchemy.orm import aliased
 
 from airflow_handoff._schema.keys import Event
@@ -27,7 +27,7 @@ from airflow_handoff._store.records import (
     parse_request_row,
     to_id_column_type,
 )
-from airflow_handoff._store.sql import fetch_rows
+from airflow_handoff._store.sql import cache_by_dialect, fetch_rows
 from airflow_handoff.compat.versions import HAS_ANSWER_HISTORY, HAS_REGIONS
 
 if TYPE_CHECKING:
@@ -38,7 +38,10 @@ DESCRIBING_EVENTS = (Event.REQUESTED, Event.ANSWER, Event.OUTCOME, Event.MARKED)
 
 
 class Tries(NamedTuple):
-    """The models and columns of either the current tries or the earlier ones."""
+    """The models and columns of some tries.
+
+    :param condition: Selects them among the rows of their tables.
+    """
 
     task: Any
     detail: Any
@@ -47,16 +50,19 @@ class Tries(NamedTuple):
     map_index: Any
     iteration: Any
     condition: Any
+    is_current: Any
 
     def select(self, *columns: Any) -> AnySelect:
         """Select columns of the tries that have a row. As a subquery, it needs :func:`include_all`."""
         query = select(*columns).select_from(self.task).join(self.detail, self.detail_id == self.id)
         return include_all(query.where(self.condition))
 
+    @cache_by_dialect
     def match_unlogged(self) -> Any:
         """Match the tries of whose row Handoff has no entry. A try can have inherited its row."""
         own_id, logged_id = select_comparable_ids(Log, self.id)
-        is_meanwhile = Log.dttm.between(self.detail.created_at, self.task.end_date)
+        last_change = func.coalesce(self.detail.responded_at, self.detail.created_at)
+        is_meanwhile = Log.dttm.between(last_change, self.task.end_date)
         log_entries = select(Log.id).where(
             *match_same_task(Log, self.task),
             Log.event.in_(DESCRIBING_EVENTS),
@@ -64,10 +70,13 @@ class Tries(NamedTuple):
         )
         return ~log_entries.correlate_except(Log).exists()
 
+    def match_failed(self) -> Any:
+        """Match the tries that failed without an answer."""
+        return self.detail.responded_at.is_(None) & (self.task.state == "failed")
+
     def match_overdue(self) -> Any:
         """Match the tries that failed after their deadline. Airflow keeps that from version 3.3."""
-        has_failed = self.detail.responded_at.is_(None) & (self.task.state == "failed")
-        return has_failed & (self.task.trigger_timeout <= self.task.end_date)
+        return self.match_failed() & (self.task.trigger_timeout <= self.task.end_date)
 
 
 def include_all(query: AnySelect) -> AnySelect:
@@ -82,7 +91,7 @@ def get_current_tries() -> Tries:
 
     is_current = TI.working_set.is_(True) if HAS_REGIONS else true()
     coordinates = (build_map_index_column(), build_iteration_column())
-    return Tries(TI, HITLDetail, TI.id, HITLDetail.ti_id, *coordinates, is_current)
+    return Tries(TI, HITLDetail, TI.id, HITLDetail.ti_id, *coordinates, is_current, is_current)
 
 
 @functools.cache
@@ -113,8 +122,23 @@ def list_earlier_tries() -> list[Tries]:
         ~older_copies.correlate(task, detail).exists() & ~current_copy.correlate(task, detail).exists()
     )
     return [
-        Tries(task, detail, task.task_instance_id, detail.ti_history_id, task.map_index, null(), is_only_copy)
+        Tries(
+            task,
+            detail,
+            task.task_instance_id,
+            detail.ti_history_id,
+            task.map_index,
+            null(),
+            is_only_copy,
+            false(),
+        )
     ]
+
+
+def list_tables() -> list[Tries]:
+    """Return all tries, with as few queries as their tables allow."""
+    current = get_current_tries()
+    return [current._replace(condition=true())] if HAS_REGIONS else [current, *list_earlier_tries()]
 
 
 def load_earlier_tries(ti_ids: Collection[str]) -> dict[str, RequestRecord]:
