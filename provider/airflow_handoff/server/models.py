@@ -169,7 +169,7 @@ class DelegationMade(BaseModel):
     limits: list[str] = Field(description="Why the delegate cannot answer the other pending requests.")
     replaced: list[DelegationShown] = Field(
         default_factory=list,
-        description="The delegations that it replaces. A running one lasts until this one begins.",
+        description="The delegations that it has shortened, as they were.",
     )
     checked: bool = Field(description=_CHECKED_DESCRIPTION)
 
