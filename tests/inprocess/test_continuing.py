@@ -79,7 +79,7 @@ def test_unanswered_request_does_not_hold_back_other_answers(human):
     run = human.resume(run)
     human.will("settle.ask", "Approve", map_index=0)
     run = human.resume(run, clear=("settle.ask", 0))
-    assert (run.state, paid.count("A")) == ("success", 1)
+    assert (run.state, paid) == ("success", ["B", "A"])
     assert [request.subject for request in run.asked] == ["A", "B", "A"]
 
 

@@ -6,7 +6,7 @@ import pytest
 from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import DAG, task, task_group
 from dev.payments import Payments, add_step, pay, review
-from tests.model.run import Run
+from tests.model.run import Forms, Run
 from tests.model.scenarios import APPROVAL
 
 from airflow_handoff.compat.versions import HAS_REGIONS
@@ -94,6 +94,17 @@ def test_approval_that_is_marked_as_skipped_is_not_approved(airflow):
     assert read_outcome(run)[0] is None
 
 
+def test_withdrawal_is_the_outcome_as_on_the_page(airflow):
+    """Without notifications, the task does not resume, and so reports nothing."""
+    run = Payments(airflow, lambda: add_approvals("finance") >> pay(420))
+    page = airflow.call("rita", "GET", f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=finance").text
+    action, values = next(form for form in Forms(page).forms if "/withdraw" in form[0])
+    airflow.call("rita", "POST", action, data=values)
+    airflow.advance(run.dag_id)
+    assert read_outcome(run)[0] == "withdrawn"
+
+
+@pytest.mark.compat
 def test_rejection_of_the_standard_operator_counts(airflow):
     run = Payments(
         airflow,

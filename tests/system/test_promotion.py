@@ -17,15 +17,15 @@ def start_version(stack, version):
 
 @pytest.mark.compat
 def test_parent_promotes_only_the_version_that_its_child_approved(stack):
-    """Version 1 is superseded. Its only leaf is a rollback, which must neither run nor hide the failure."""
+    """The superseded run's only leaf is a rollback, which must neither run nor hide the failure."""
     stack.wait_dag("staging")
-    first, second = (start_version(stack, version) for version in ("1", "2"))
-    stack.answer("staging", "version_2", "approve", "Approve").raise_for_status()
-    stack.wait_run("staging", "version_1")
-    assert stack.states("staging", "version_1") == {
+    first, second = (start_version(stack, version) for version in ("old", "new"))
+    stack.answer("staging", "version_new", "approve", "Approve").raise_for_status()
+    stack.wait_run("staging", "version_old")
+    assert stack.states("staging", "version_old") == {
         "approve": "failed",
         "deploy": "upstream_failed",
         "rollback": "upstream_failed",
-    }, stack.task_log("staging", "version_1", "approve")
+    }
     assert [stack.wait_run("promotion", run_id) for run_id in (first, second)] == ["failed", "success"]
-    assert [stack.xcom("promotion", run_id, "promote") for run_id in (first, second)] == [None, "2"]
+    assert [stack.xcom("promotion", run_id, "promote") for run_id in (first, second)] == [None, "new"]

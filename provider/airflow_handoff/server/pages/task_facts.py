@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from airflow_handoff._store import requesters
 from airflow_handoff.hitl.presentation.status import Ending
 from airflow_handoff.hitl.presentation.text import describe_run_trigger
+from airflow_handoff.server.services.audit.outcomes import Outcome
 from airflow_handoff.server.services.lists import approval_keys
-from airflow_handoff.server.services.lists.runs import Outcome
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 
 

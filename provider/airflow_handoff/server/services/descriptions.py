@@ -18,6 +18,7 @@ from airflow_handoff.hitl.presentation.status import CountedAnswer, list_replies
 from airflow_handoff.hitl.question import APPROVE, Question, Respondent
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.server.services.audit.endings import read_ending
+from airflow_handoff.server.services.audit.outcomes import Outcome, read_outcomes
 from airflow_handoff.server.services.audit.requests import (
     RecordedRequest,
     TaskRequests,
@@ -28,7 +29,6 @@ from airflow_handoff.server.services.final_corrections import (
     parse_recorded_result,
     render_final_body,
 )
-from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.tasks import turned_away
 from airflow_handoff.server.services.tasks.earlier_attempts import (

@@ -16,7 +16,7 @@ from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.state import ShownResult
 from airflow_handoff.hitl.tables.correction import build_form_type
 from airflow_handoff.hitl.vote_rounds import list_current_votes, list_last_corrections
-from airflow_handoff.server.services.lists.runs import Outcome
+from airflow_handoff.server.services.audit.outcomes import Outcome
 from airflow_handoff.server.services.request import StoredRequest
 
 _COUNT = TypeAdapter(int)

@@ -44,11 +44,11 @@ from airflow_handoff.server.services.audit import (
 )
 from airflow_handoff.server.services.audit.endings import read_closed_ending
 from airflow_handoff.server.services.audit.history import ClosedRequest
+from airflow_handoff.server.services.audit.outcomes import Outcome, read_outcomes
 from airflow_handoff.server.services.audit.readers import Reader
 from airflow_handoff.server.services.audit.requests import RecordedRequest
 from airflow_handoff.server.services.audit.snapshots import from_stored_file
 from airflow_handoff.server.services.descriptions import read_final_table
-from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
 from airflow_handoff.server.services.object_reads import StoreOutage
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.request_files import FileReader

@@ -39,10 +39,10 @@ from airflow_handoff.server.pages.task_facts import describe_task_result, read_r
 from airflow_handoff.server.pages.unsent.unsent_input import read_unsent_input
 from airflow_handoff.server.services.answers.validation import find_restriction
 from airflow_handoff.server.services.audit import gaps, history
+from airflow_handoff.server.services.audit.outcomes import read_outcomes
 from airflow_handoff.server.services.audit.readers import Reader
 from airflow_handoff.server.services.descriptions import read_descriptions
 from airflow_handoff.server.services.lists import inbox
-from airflow_handoff.server.services.lists.runs import read_outcomes
 from airflow_handoff.server.services.obstacles import Hold, find_obstacles
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users.access import ListViewer, Viewer

@@ -24,8 +24,8 @@ from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.server.pages.html import render_markdown
 from airflow_handoff.server.pages.request.controls import Form, TableControl
 from airflow_handoff.server.services.audit import reading, snapshots
+from airflow_handoff.server.services.audit.outcomes import read_outcomes
 from airflow_handoff.server.services.final_corrections import parse_recorded_result
-from airflow_handoff.server.services.lists.runs import read_outcomes
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 
 #: The HITL row of a closed request has a body and a result.

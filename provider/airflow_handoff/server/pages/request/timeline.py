@@ -42,9 +42,9 @@ from airflow_handoff.server.services.audit import (
     snapshots,
 )
 from airflow_handoff.server.services.audit.answers import RecordedAnswer
+from airflow_handoff.server.services.audit.outcomes import Outcome, read_outcomes
 from airflow_handoff.server.services.audit.readers import Reader
 from airflow_handoff.server.services.audit.requests import RecordedRequest
-from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.tasks.past_events import find_unanswered_tickets
 

@@ -61,8 +61,8 @@ from airflow_handoff.server.services.answers import withdrawal
 from airflow_handoff.server.services.answers.answer import AnswerService, NotSavedYet
 from airflow_handoff.server.services.answers.validation import find_restriction
 from airflow_handoff.server.services.audit import reading, submitted_values
+from airflow_handoff.server.services.audit.outcomes import read_outcomes
 from airflow_handoff.server.services.descriptions import read_description
-from airflow_handoff.server.services.lists.runs import read_outcomes
 from airflow_handoff.server.services.obstacles import find_obstacles
 from airflow_handoff.server.services.outlook import Outlook
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest

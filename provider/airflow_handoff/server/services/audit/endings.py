@@ -14,13 +14,13 @@ from airflow_handoff.hitl.question import REJECT, Vote
 from airflow_handoff.hitl.seating import seat_votes
 from airflow_handoff.hitl.verdict import Approved, Counted, Rejected
 from airflow_handoff.server.services.audit.other_providers import has_timed_out
+from airflow_handoff.server.services.audit.outcomes import Outcome
 from airflow_handoff.server.services.audit.requests import (
     RecordedRequest,
     build_recorded_ending,
     convert_voters,
 )
 from airflow_handoff.server.services.audit.round_entries import has_requested_changes
-from airflow_handoff.server.services.lists.runs import Outcome
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 
 _VOTES = TypeAdapter(list[Vote])

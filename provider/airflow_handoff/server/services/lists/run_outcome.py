@@ -9,6 +9,8 @@ from airflow_handoff._store import starts
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.guards.graph import Graph, Node
 from airflow_handoff.hitl.question import APPROVE, APPROVED_OUTCOMES, REJECT
+from airflow_handoff.server.services.audit.endings import read_ending
+from airflow_handoff.server.services.audit.requests import RecordedRequest, read_task_requests
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.tasks import decisions, graphs
 
@@ -131,11 +133,22 @@ def _judge_approval(run_request: RunRequest, verdicts: _Verdicts) -> RunOutcome:
 def _read_own_outcome(run_request: RunRequest) -> str | None:
     """An approval no longer stands after its task was cleared, or was marked as failed or skipped."""
     record = run_request.request.record
-    outcome: str | None = run_request.outcome.get("outcome")
-    if outcome is None and record.row is not None and run_request.request.state is None:
-        chosen = "".join(record.row.chosen_options or ())  # The standard provider records no outcome.
-        outcome = {APPROVE: "approved", REJECT: "rejected"}.get(chosen)
-    is_void = record.state is None or (
-        outcome in APPROVED_OUTCOMES and record.state not in ("success", "running")
-    )
+    if record.state is None:
+        return None
+    outcome: str | None = run_request.outcome.get("outcome") or _read_unreported_outcome(run_request.request)
+    is_void = outcome in APPROVED_OUTCOMES and record.state not in ("success", "running")
     return None if is_void else outcome
+
+
+def _read_unreported_outcome(request: StoredRequest) -> str | None:
+    """A withdrawal need not resume its task, and the standard provider's tasks report no outcome."""
+    record = request.record
+    if record.row is None or (request.state is not None and record.state != "failed"):
+        return None
+    recorded = RecordedRequest()
+    if record.state == "failed":
+        recorded = read_task_requests([record])[record.ti_id].current
+    ending = read_ending(request, None, recorded)
+    if ending.outcome == "answered":
+        return {(APPROVE,): "approved", (REJECT,): "rejected"}.get(ending.options)
+    return ending.outcome if ending.outcome in ("rejected", "timed_out", "withdrawn") else None

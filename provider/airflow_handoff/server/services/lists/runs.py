@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._schema import formats, keys
 from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff._store import dags, records, xcoms
 from airflow_handoff.hitl.question import extract_comment
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Interrupt, RunError, RunStatus
+from airflow_handoff.server.services.audit.outcomes import read_outcomes
 from airflow_handoff.server.services.lists import approval_keys
 from airflow_handoff.server.services.lists.run_outcome import RunRequest, combine_outcomes
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
@@ -44,10 +44,6 @@ class RequestPath(NamedTuple):
     key: str
     map_index: int | None
     iteration: int | None
-
-
-#: The record that a task pushes when its request is decided.
-Outcome = Mapping[str, Any]
 
 
 def _find_run(user: BaseUser, run_path: RunPath) -> records.RunRecord:
@@ -133,23 +129,6 @@ def read_run_requests(run: records.RunRecord) -> list[RunRequest]:
                 key = record.task_id
         run_requests.append(RunRequest(request, key, outcome))
     return run_requests
-
-
-def read_outcomes(requests: Sequence[StoredRequest]) -> dict[str, Outcome]:
-    """Read the outcomes of the latest attempts of *requests*, by attempt; blocks on the database."""
-    remaining_records = {request.record.task_key: request.record for request in requests}
-    outcomes: dict[str, Outcome] = {}
-    for name in (keys.XCom.OUTCOME, keys.XCom.OUTCOME_SUMMARY):
-        for task_key, value in xcoms.read_task_xcoms(remaining_records.values(), name).items():
-            outcome = strip_envelopes(value)
-            record = remaining_records[task_key]
-            formats.OUTCOME.check_version(outcome)
-            # With a custom XCom backend, the value may be only a reference.
-            if isinstance(outcome, Mapping) and isinstance(outcome.get("outcome"), str):
-                del remaining_records[task_key]
-                if outcome.get("try_number", record.try_number) == record.try_number:
-                    outcomes[record.ti_id] = outcome
-    return outcomes
 
 
 def read_run_status(user: BaseUser, run_path: RunPath) -> RunStatus:

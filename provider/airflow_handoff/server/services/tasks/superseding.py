@@ -14,7 +14,7 @@ from airflow_handoff._store.records import SUSPENDED_STATES, RequestRecord
 from airflow_handoff.hitl.question import APPROVED_OUTCOMES
 from airflow_handoff.hitl.state import NOTIFY_KEY
 from airflow_handoff.server.services.answers.answer import AnswerService, resume_without_answer
-from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
+from airflow_handoff.server.services.audit.outcomes import Outcome, read_outcomes
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 
 #: The number of other runs that are examined.
