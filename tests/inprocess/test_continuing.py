@@ -12,7 +12,7 @@ from airflow_handoff._airflow.testruns import RunStuck
 from airflow_handoff.decorators import task as handoff_task
 from airflow_handoff.operators.hitl import ApprovalOperator
 from airflow_handoff.testing.human import CallRefused, Human
-from airflow_handoff.testing.script import AnswerNotAccepted
+from airflow_handoff.testing.script import AnswerNotAccepted, UnansweredRequest
 
 
 def build_payment(paid, dag_id="payment", dag_arguments=None, **arguments):
@@ -61,7 +61,7 @@ def test_run_continues_where_it_has_waited(human):
 
 
 def test_unanswered_request_does_not_hold_back_other_answers(human):
-    """Clearing one item then asks only about that one."""
+    """Asking one item again then asks only about that one."""
     paid = []
 
     @task_group
@@ -78,7 +78,7 @@ def test_unanswered_request_does_not_hold_back_other_answers(human):
     human.will("settle.ask", "Reject", map_index=0)
     run = human.resume(run)
     human.will("settle.ask", "Approve", map_index=0)
-    run = human.resume(run, clear=("settle.ask", 0))
+    run = human.resume(run, ask_again=("settle.ask", 0))
     assert (run.state, paid) == ("success", ["B", "A"])
     assert [request.subject for request in run.asked] == ["A", "B", "A"]
 
@@ -170,7 +170,19 @@ def test_parent_waits_for_the_request_of_its_child(human):
     (child,) = run.children
     assert (child.dag_id, child.order, child.state) == ("child", ["ask"], "failed")
     assert (run.state, run.asked, paid) == ("failed", [], [])
-    assert Human().run(parent).children == []  # Another test does not see that Dag.
+    alone = Human().run(parent)  # Another test does not see that Dag.
+    assert alone.children == []
+    assert "also=" in str(alone.errors["trigger"])
+
+
+def test_request_that_reopens_says_why_its_task_has_refused_an_answer(human):
+    """Otherwise the test only learns that an answer is missing."""
+    with DAG("lost") as flow:
+        review = handoff_task.approval(task_id="review", edit=["amount"])(lambda: {"to": "A", "amount": 420})
+        task(task_id="pay")(lambda to: None)(review()["to"])
+    human.will("review", "Approve", form={"amount": 399})
+    with pytest.raises(UnansweredRequest, match="would not get this correction"):
+        human.run(flow)
 
 
 def test_invalid_conf_starts_no_run(human):

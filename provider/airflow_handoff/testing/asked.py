@@ -56,6 +56,7 @@ def _build_request_from_state(task: WaitingTask, state: RequestState, rounds: in
         try_number=task.try_number,
         round=rounds,
         answers_next=_find_next_voter(state) if question.assigned_users else None,
+        refusal=" ".join(state.refused[-1].reasons) if state.refused else None,
     )
 
 
