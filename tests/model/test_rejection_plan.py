@@ -187,6 +187,28 @@ def test_superseded_request_fails_without_retries_and_starts_no_rollback(
         assert status["error"]["code"] == "RequestSuperseded"
 
 
+def test_superseded_request_stops_its_only_work_although_a_rejection_continues(airflow):
+    def build():
+        ask = ApprovalOperator(task_id="ask", subject="Deploy?", supersede=True, on_reject="continue")
+        ask >> pay.override(trigger_rule="none_failed")("deploy")
+
+    run = Payments(airflow, build)
+    approve(run, start_run(run, "S"))
+    assert (run.state("pay"), run.paid) == ("skipped", ["deploy"])
+
+
+@pytest.mark.compat
+def test_run_that_is_superseded_before_it_asks_says_so(airflow):
+    def build():
+        ApprovalOperator(task_id="ask", subject="Deploy?", supersede=True, on_reject="fail") >> pay("deploy")
+
+    run = Payments(airflow, build)
+    approve(run, start_run(run, "S"))
+    assert run.clear("ask", include_downstream=True).is_success
+    status = run.call("rita", "GET", f"/handoff/v1/dags/{run.dag_id}/runs/R").json()
+    assert (status["outcome"], status["error"]["code"]) == ("superseded", "RequestSuperseded")
+
+
 # -- Summaries
 
 

@@ -447,6 +447,15 @@ def read_run_requests(dag_id: str, run_id: str) -> list[RequestRecord]:
     return sorted(records, key=lambda item: (item.row and item.row.created_at, item.task_id, item.map_index))
 
 
+def read_stopped_without_request(dag_id: str, run_id: str, task_ids: Collection[str]) -> list[RequestRecord]:
+    """Read the instances of these tasks that have failed or were skipped before they asked."""
+    from airflow.models.hitl import HITLDetail
+
+    query = select_request_columns().where(TI.dag_id == dag_id, TI.run_id == run_id, TI.task_id.in_(task_ids))
+    query = query.where(TI.state.in_(("failed", "skipped")), HITLDetail.ti_id.is_(None))
+    return [parse_request_record(row) for row in fetch_rows(query)]
+
+
 def read_instance_indexes(dag_id: str, run_id: str) -> dict[str, tuple[int, int | None]]:
     """Map the attempt IDs of a run to their map index and iteration."""
     query = select(TI.id, build_map_index_column(), build_iteration_column()).where(

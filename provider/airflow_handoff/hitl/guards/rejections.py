@@ -18,6 +18,7 @@ from airflow_handoff.hitl.guards.graph import (
 )
 from airflow_handoff.hitl.guards.routing import NEED_ONE_SUCCESS, Routing
 from airflow_handoff.hitl.guards.trigger_rules import (
+    ACCEPT_SKIPS,
     AFTER_FAILURE,
     ANY_STATE,
     FAILED,
@@ -179,7 +180,11 @@ class RejectionPlan:
     def after_superseding(self) -> Routing:
         """What a newer run excludes. In ``ask >> log{all_done} >> pay``, only ``log`` runs."""
         nodes = self.graph.nodes
-        task_ids = frozenset(name for name in self.stopped_ids if nodes[name].trigger_rule not in _ALWAYS_RUN)
+        # With one parent, a task is no join, so it stops even if a rejection continues.
+        next_ids = (name for name in self.node.children if nodes[name].trigger_rule in ACCEPT_SKIPS)
+        work_ids = (name for name in next_ids if len(nodes[name].parents) == 1 and not nodes[name].kind)
+        stopped_ids = self.stopped_ids.union(work_ids)
+        task_ids = frozenset(name for name in stopped_ids if nodes[name].trigger_rule not in _ALWAYS_RUN)
         absent_ids = find_tasks_mapped_over(self.graph, self.node, {self.node.task_id})
         return Routing(task_ids, reject_policy=self.skips.reject_policy, absent=absent_ids)
 

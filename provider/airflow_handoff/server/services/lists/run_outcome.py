@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
-from airflow_handoff._store import starts
+from airflow_handoff._store import records, starts
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.guards.graph import Graph, Node
 from airflow_handoff.hitl.question import APPROVE, APPROVED_OUTCOMES, REJECT
 from airflow_handoff.server.services.audit.endings import read_ending
+from airflow_handoff.server.services.audit.outcomes import read_outcomes
 from airflow_handoff.server.services.audit.requests import RecordedRequest, read_task_requests
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.tasks import decisions, graphs
@@ -38,7 +39,7 @@ def combine_outcomes(run_requests: Sequence[RunRequest]) -> RunOutcome:
     if not run_requests:
         return RunOutcome()
     last_record = run_requests[-1].request.record
-    graph = _read_graph(last_record)
+    graph = _read_graph(starts.read_effective_dag_version(last_record.ti_id))
     verdicts = _read_summaries(graph, last_record) if graph else {}
     # The last iteration of a loop decides for the earlier ones.
     latest = {(one.request.record.task_id, one.request.record.map_index): one for one in run_requests}
@@ -57,10 +58,27 @@ def combine_outcomes(run_requests: Sequence[RunRequest]) -> RunOutcome:
     return decided[-1]
 
 
+def read_superseded_before_asking(run: records.RunRecord) -> list[RunRequest]:
+    """Return the approvals that have no request, because a newer run was approved before they started."""
+    task_ids = _list_approval_ids(_read_graph(starts.read_run_version(run.dag_id, run.run_id)))
+    stopped = records.read_stopped_without_request(run.dag_id, run.run_id, task_ids) if task_ids else []
+    requests = [StoredRequest.from_record_ignoring_errors(record) for record in stopped]
+    outcomes = read_outcomes(requests)
+    return [
+        RunRequest(request, outcome["approval_key"], outcome)
+        for request in requests
+        if (outcome := outcomes.get(request.record.ti_id)) and outcome["outcome"] == "superseded"
+    ]
+
+
+def _list_approval_ids(graph: Graph | None) -> list[str]:
+    nodes = graph.nodes.values() if graph else ()
+    return [node.task_id for node in nodes if node.kind and node.rules.kind == "approval"]
+
+
 def _is_yet_to_ask(graph: Graph | None, record: RequestRecord) -> bool:
     """Return whether an approval has not opened its request, as while it waits for a worker."""
-    nodes = graph.nodes.values() if graph else ()
-    task_ids = [node.task_id for node in nodes if node.kind and node.rules.kind == "approval"]
+    task_ids = _list_approval_ids(graph)
     return bool(task_ids) and starts.has_unasked_instance(record.dag_id, record.run_id, task_ids)
 
 
@@ -69,11 +87,11 @@ def _rank_outcome(one: RunOutcome) -> tuple[bool, ...]:
     return one.outcome == "rejected", one.outcome is not None, one.request is not None
 
 
-def _read_graph(record: RequestRecord) -> Graph | None:
-    if (version := starts.read_effective_dag_version(record.ti_id)) is None:
+def _read_graph(version: starts.EffectiveVersion | None) -> Graph | None:
+    if version is None:
         return None
     try:
-        return graphs.read_graph(record.dag_id, version.version_id, version.dag_hash)
+        return graphs.read_graph(version.dag_id, version.version_id, version.dag_hash)
     except graphs.DagVersionNotFound:
         return None
 
@@ -150,5 +168,5 @@ def _read_unreported_outcome(request: StoredRequest) -> str | None:
         recorded = read_task_requests([record])[record.ti_id].current
     ending = read_ending(request, None, recorded)
     if ending.outcome == "answered":
-        return {(APPROVE,): "approved", (REJECT,): "rejected"}.get(ending.options)
+        return {APPROVE: "approved", REJECT: "rejected"}.get("".join(ending.options))
     return ending.outcome if ending.outcome in ("rejected", "timed_out", "withdrawn") else None

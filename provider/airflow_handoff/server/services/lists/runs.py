@@ -13,7 +13,11 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Interrupt, RunError, RunStatus
 from airflow_handoff.server.services.audit.outcomes import read_outcomes
 from airflow_handoff.server.services.lists import approval_keys
-from airflow_handoff.server.services.lists.run_outcome import RunRequest, combine_outcomes
+from airflow_handoff.server.services.lists.run_outcome import (
+    RunRequest,
+    combine_outcomes,
+    read_superseded_before_asking,
+)
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.users.identity import require_session
 
@@ -135,6 +139,8 @@ def read_run_status(user: BaseUser, run_path: RunPath) -> RunStatus:
     """Describe the state of a run; blocks on the database."""
     run = _find_run(user, run_path)
     run_requests = read_run_requests(run)
+    if run.state in ("success", "failed"):
+        run_requests += read_superseded_before_asking(run)
     interrupts = [
         _build_interrupt(run_request) for run_request in run_requests if _awaits_answer(run_request.request)
     ]
