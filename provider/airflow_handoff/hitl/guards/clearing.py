@@ -15,6 +15,7 @@ from airflow_handoff.hitl.guards.trigger_rules import ACCEPT_SKIPS
 
 #: A task in one of these states has not read its inputs, or cannot release anything until it is cleared.
 _INACTIVE_STATES = (None, "failed", "skipped", "upstream_failed", "removed", "restarting")
+_REFERENCE = re.compile(r"xcom|macros\.handoff", re.IGNORECASE)
 _STATES_WITHOUT_RESULT = ("failed", "upstream_failed", "skipped")
 
 
@@ -195,7 +196,7 @@ def _needs_new_choice(
         return False
     carrier_ids = set(input_ids)
     for name, node in graph.nodes.items():
-        reads_input = _reads_xcom_of(node, carrier_ids)
+        reads_input = reads_xcom_of(node, carrier_ids)
         if decider.task_id in graph.upstream_deciders[name] and (reads_input or node.parents & input_ids):
             instances = _find_affected_instances(source, rerun, node, by_task)
             if any(instance.state != "skipped" or not _has_never_run(instance) for instance in instances):
@@ -205,10 +206,10 @@ def _needs_new_choice(
     return False
 
 
-def _reads_xcom_of(node: Node, task_ids: set[str]) -> bool:
+def reads_xcom_of(node: Node, task_ids: set[str]) -> bool:
     """Return whether an argument refers to one of these tasks. Airflow serializes most references as text."""
     arguments = (str(node.arguments.get(name)) for name in node.arguments.get("template_fields") or ())
-    references = " ".join(argument for argument in arguments if "xcom" in argument.lower())
+    references = " ".join(argument for argument in arguments if _REFERENCE.search(argument))
     return not task_ids.isdisjoint({*node.producers, *re.findall(r"[\w.-]+", references)})
 
 

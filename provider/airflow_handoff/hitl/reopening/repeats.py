@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
-from airflow_handoff.hitl.guards.clearing import Instance
+from airflow_handoff.hitl.guards.clearing import Instance, reads_xcom_of
 from airflow_handoff.hitl.guards.graph import Graph, Node
 from airflow_handoff.hitl.guards.trigger_rules import ACCEPT_SKIPS
 from airflow_handoff.hitl.reopening.run import Run
@@ -71,7 +71,5 @@ def _works_on_all_items(graph: Graph, approval: Node, task: Node) -> bool:
         return True
     if task.trigger_rule not in ("all_success", *ACCEPT_SKIPS):
         return False
-    # Each version of Airflow serializes a reference differently, but always with the task's ID.
-    inputs = str([task.arguments.get(name) for name in task.arguments.get("template_fields", ())])
     item_step_ids = task.parents & graph.add_downstream([approval.task_id])
-    return any(graph.nodes[name].is_mapped and name in inputs for name in item_step_ids)
+    return reads_xcom_of(task, {name for name in item_step_ids if graph.nodes[name].is_mapped})

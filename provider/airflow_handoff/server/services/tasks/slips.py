@@ -64,9 +64,11 @@ def _explain_repeats(run: Run, repeats: list[Repeat], run_id: str) -> str:
     way = f"To reconsider an item, {_ASK_AGAIN}."
     if any(run.takes_results(repeat.task, repeat.approval) for repeat in repeats):
         way = "Handle a rejected item in a new run."
+    # Outside a group, a new input for one item makes every request ask again.
+    if source.has_same_groups(approval) or approval.task_id not in run.graph.add_downstream(source.children):
+        way += " To repeat one item's work, clear only its instances, without Downstream."
     names = abbreviate_names(task_ids, _MAX_NAMES)
     return (
         f"This would also repeat {names} for other items of {approval.task_id} in run {run_id}. {way} To "
-        "repeat one item's work, clear only its instances, without Downstream. To repeat all items, clear "
-        f"all of {source.task_id}."
+        f"repeat all items, clear all of {source.task_id}."
     )
