@@ -313,7 +313,7 @@ def print_matrix_excerpt() -> None:
         name, *cells = (cell.strip(" `") for cell in line.strip("|").split("|"))
         if name in MATRIX_ROWS:
             print(f"  {name:<17}{''.join(f'{cell:<13}' for cell in cells[1:])}".rstrip())
-    print("\n  ✓ verified by the conformance suite   ? claimed   — not supported", flush=True)
+    print("\n  ✓ verified by the conformance suite   ✗ failing   ? claimed   — not supported", flush=True)
 
 
 def keep_running(stack: Stack) -> None:

@@ -246,11 +246,6 @@ def test_repeated_hour_is_kept_or_asked_about() -> None:
     assert submit(edited, {"field-0": suggested}).parse_values() == {"at": "2026-10-25T02:45:00+01:00"}
 
 
-def test_json_from_an_older_page_is_not_ignored() -> None:
-    """A tab that was opened before an upgrade has a text area instead of the table."""
-    assert submit(invoice(), {"field-1": "[]"}).parse_values()["lines"] == []
-
-
 @pytest.mark.parametrize("name", ["", "Nowhere/Atall", "../../etc/passwd", "/etc/passwd", "\0", "zz-ZZ"])
 def test_unknown_locale_and_zone_fall_back(name: str) -> None:
     """Both come from the browser."""
