@@ -76,9 +76,18 @@ def list_routes_with_secret(run, user):
         is_workbook = response.headers["content-type"] == _workbook.MEDIA_TYPE
         if SECRET in (str(read_sheets(io.BytesIO(response.content))) if is_workbook else response.text):
             names.add(name)
+    if SECRET in read_event_logs(run, user):
+        names.add("event logs")
     if read_list_rows(run, user=user, text="salary"):
         names.add("search")
     return names
+
+
+def read_event_logs(run, user):
+    """Return the text of Airflow's own list of entries, and of each entry."""
+    response = run.airflow.call(user, "GET", f"/api/v2/eventLogs?dag_id={run.dag_id}")
+    paths = [f"/api/v2/eventLogs/{entry['event_log_id']}" for entry in response.json().get("event_logs", ())]
+    return "".join([response.text, *(run.airflow.call(user, "GET", path).text for path in paths)])
 
 
 def log_cli_deletion(run):
@@ -93,7 +102,7 @@ def test_a_new_dag_does_not_inherit_the_records_of_its_id(airflow):
     approver, auditor = (add_local_user(run, role) for role in ("Approver", "Auditor"))
     assert list_routes_with_secret(run, approver) == {"history", "search", "record", "page", "file"}
     every_route = list_routes_with_secret(run, auditor)
-    assert len(every_route) == 11
+    assert len(every_route) == 12
 
     assert airflow.call("admin", "DELETE", f"/api/v2/dags/{run.dag_id}").is_success
     assert list_routes_with_secret(run, auditor) == set()
@@ -104,6 +113,7 @@ def test_a_new_dag_does_not_inherit_the_records_of_its_id(airflow):
         assert list_routes_with_secret(run, user) == set(), user
         assert ["Buy chairs?" in row for row in read_list_rows(run, user=user)] == [True]
     assert list_routes_with_secret(run, "admin") == every_route - {"page"}
+    assert "Buy chairs?" in read_event_logs(run, auditor)
     backup = airflow.call(auditor, "GET", f"/handoff/v1/audit/entries?dag_id={run.dag_id}").json()
     assert ("Buy chairs?" in json.dumps(backup), "deleted Dags" in backup["incomplete"][0]) == (True, True)
 
