@@ -103,6 +103,7 @@ def _build_binding(name: str, value: object) -> dict[str, Any]:
 
 def _encode_with_format(value: object, argument_path: str) -> tuple[object, str | None]:
     """Return the value as JSON, and its JSON Schema format if it was converted to a string."""
+    value = _unwrap_numpy_scalar(value)
     if value is None or isinstance(value, (bool, str)):
         return value, None
     if isinstance(value, int):
@@ -129,6 +130,12 @@ def _encode_with_format(value: object, argument_path: str) -> tuple[object, str 
         f"Argument {argument_path} has type {type(value).__name__}, which is not JSON serializable. Use "
         "strings, numbers, lists or mappings."
     )
+
+
+def _unwrap_numpy_scalar(value: Any) -> object:
+    """Convert only Booleans and numbers, because a time could become an integer."""
+    is_scalar = type(value).__module__ == "numpy" and getattr(value, "ndim", None) == 0
+    return value.item() if is_scalar and value.dtype.kind in "biuf" else value
 
 
 def _encode_as_string(value: object, argument_path: str) -> tuple[str, str] | None:

@@ -11,6 +11,7 @@ import zipfile
 from contextlib import nullcontext
 from types import SimpleNamespace
 
+import numpy as np
 import pytest
 from airflow.sdk import DAG, task
 
@@ -50,6 +51,14 @@ def test_arguments_keep_their_order_and_are_json():
     assert by_name["wait"]["value"] == "PT90S"
 
 
+def test_numpy_scalars_are_passed_as_their_values():
+    """A comparison of a DataFrame's values gives NumPy's own False."""
+    bindings = bind_arguments(
+        {"ok": np.bool_(False), "rows": {"count": np.int64(3), "mean": np.float32(0.5)}}
+    )
+    assert json.dumps([one["value"] for one in bindings]) == '[false, {"count": 3, "mean": 0.5}]'
+
+
 @pytest.mark.parametrize(
     ("given", "said"),
     [
@@ -58,6 +67,7 @@ def test_arguments_keep_their_order_and_are_json():
         ({"x": {1: 2}}, "string keys"),
         ({"x": b"bytes"}, "type bytes"),
         ({"x": object()}, "type object"),
+        ({"x": np.datetime64("2026-01-02T00:00:00.000000001")}, "type datetime64"),
         ({"x": datetime.datetime(2026, 1, 2)}, "without a time zone"),
         ({"day_of": 1, "dayOf": 2}, "'day_of' and 'dayOf'"),
     ],
