@@ -71,15 +71,18 @@ def test_clearing_one_step_of_a_chain_with_downstream_is_refused(airflow):
 
 
 @pytest.mark.compat
-def test_clear_that_would_repeat_one_task_for_all_results_is_refused(airflow):
+def test_task_that_has_taken_all_results_is_neither_repeated_nor_left_without_an_item(airflow):
     def build():
         _, paid = build_group()
         task(task_id="bank", trigger_rule=MIN_ONE)(lambda results: None)(paid)
+        task(task_id="send", trigger_rule="all_done")(lambda results: None)(paid)
         paid >> add_step("notify", trigger_rule=MIN_ONE)
 
     run = Batch(airflow, build)
     run.decide("nyy")
-    assert_refused(run.clear(["ask", 0], include_downstream=True), "repeat bank for", "Ask again")
+    assert_refused(run.clear(["ask", 0], include_downstream=True), "repeat bank", "send for", "Ask again")
+    assert_refused(run.ask_again(0), "bank has already run", "new run")
+    assert run.ask_again(0, rerun=["bank"], dry_run=True).is_success
     assert run.clear(["ask", 0], ["pay", 0], "notify").is_success
 
 

@@ -50,6 +50,19 @@ class Reopening:
         later_tasks = map(self._graph.nodes.__getitem__, self._waiting_ids - {self.request.task_id})
         return bool(self.kept) and all(map(_only_passes_on, later_tasks))
 
+    @property
+    def missed_ids(self) -> set[str]:
+        """The finished work that has taken the results of the other items, and would not get this one.
+
+        A task with ``all_done`` is left to the user, because it may only tell what has happened.
+        """
+        tasks = (self._graph.nodes[instance.task_id] for instance in self.kept)
+        return {
+            task.task_id
+            for task in tasks
+            if task.trigger_rule != "all_done" and self.run.takes_all_results(task, self._approval)
+        }
+
     def _add_task(self, task: Node) -> None:
         instances = self.run.by_task[task.task_id]
         own_instances = self._list_own_instances(task)

@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
-from airflow_handoff.hitl.guards.clearing import Instance, reads_xcom_of
-from airflow_handoff.hitl.guards.graph import Graph, Node
-from airflow_handoff.hitl.guards.trigger_rules import ACCEPT_SKIPS
+from airflow_handoff.hitl.guards.clearing import Instance
+from airflow_handoff.hitl.guards.graph import Node
 from airflow_handoff.hitl.reopening.run import Run
 
 _DONE_STATES = ("success", "running", "deferred", "up_for_reschedule", "awaiting_input")
@@ -58,18 +57,9 @@ def _is_for_others(run: Run, repeat: Repeat, has_other_indexes: bool, *, is_sele
     if task.kind or task.arguments.get("_is_empty") or task.arguments.get("is_teardown"):
         return False
     if not task.is_mapped:
-        return _works_on_all_items(run.graph, approval, task)
+        is_direct_work = task.trigger_rule == "all_success" and approval.task_id in task.parents
+        return is_direct_work or run.takes_all_results(task, approval)
     if is_selected and task.shares_group_with(source) and task.groups != source.groups:
         return False  # In nested groups, an item has a range of indexes.
     is_after_approval = approval.task_id in run.graph.upstream_deciders[source.task_id]
     return has_other_indexes or (run.takes_results(task, approval) and not is_after_approval)
-
-
-def _works_on_all_items(graph: Graph, approval: Node, task: Node) -> bool:
-    """In ``ask[x] >> book[x] >> send(book){min_one}``, ``send`` does. A report has ``all_done``."""
-    if task.trigger_rule == "all_success" and approval.task_id in task.parents:
-        return True
-    if task.trigger_rule not in ("all_success", *ACCEPT_SKIPS):
-        return False
-    item_step_ids = task.parents & graph.add_downstream([approval.task_id])
-    return reads_xcom_of(task, {name for name in item_step_ids if graph.nodes[name].is_mapped})

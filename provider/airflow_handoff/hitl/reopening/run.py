@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
-from airflow_handoff.hitl.guards.clearing import Instance
+from airflow_handoff.hitl.guards.clearing import Instance, reads_xcom_of
 from airflow_handoff.hitl.guards.decisions import InstanceDecision
 from airflow_handoff.hitl.guards.graph import Graph, Node
 from airflow_handoff.hitl.guards.task_records import TaskRecords
@@ -71,3 +71,10 @@ class Run:
         deciders_of = self.graph.upstream_deciders
         is_after = any(decider.task_id in {name, *deciders_of[name]} for name in task.producers)
         return decider.is_mapped and is_after and not self.is_aligned(task, decider)
+
+    def takes_all_results(self, task: Node, approval: Node) -> bool:
+        """In ``ask[x] >> book[x] >> send(book)``, ``send`` does, unless it is a report."""
+        if task.is_mapped or not approval.is_mapped or task.task_id in approval.rules.reports:
+            return False
+        step_ids = task.parents & self.graph.add_downstream([approval.task_id])
+        return reads_xcom_of(task, {name for name in step_ids if self.graph.nodes[name].is_mapped})

@@ -164,6 +164,11 @@ def _check_plan(plan: Reopening) -> None:
     if outdated_ids := clearing.find_tasks_to_clear(plan.run.graph, plan.cleared, other_instances):
         problem = f"The later approval in {_list_names(outdated_ids)} is based on how this request has ended."
         raise _build_refusal(plan, problem, outdated_ids, kept_ids)
+    if missed_ids := plan.missed_ids:
+        problem = (
+            f"{_list_names(missed_ids)} has already run for the other items, and would not get this one."
+        )
+        raise _build_refusal(plan, problem, missed_ids, kept_ids)
     if plan.starts_nothing:
         problem = f"An approval would start nothing, because {_list_names(kept_ids)} has already run."
         raise _build_refusal(plan, problem, kept_ids, kept_ids)
