@@ -25,7 +25,10 @@ def require_confirmation(record: RequestRecord, state: RequestState, answer: Ans
     outdated = find_outdated_totals(record, state, answer.params_input)
     if reasons := stated_totals.describe_unconfirmed(outdated, state, answer):
         names = list(reasons)
-        remedy = f"To confirm, use the request's page, or send {names!r} as the field {KEEP_TOTALS_KEY!r}."
+        remedy = (
+            f"To confirm, use the request's page or `--keep-total`, or send {names!r} as the field "
+            f"{KEEP_TOTALS_KEY!r}."
+        )
         text = " ".join((*reasons.values(), remedy))
         raise ApiError(400, text, code="outdated_total", reasons=list(reasons.values()), totals=names)
 
