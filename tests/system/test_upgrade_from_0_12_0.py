@@ -164,7 +164,11 @@ def test_input_is_paid_if_nobody_has_corrected_it(upgraded):
 def test_correction_that_no_task_reads_stops_the_payment(upgraded):
     """Ada had corrected 420 to 399."""
     answer(upgraded, "correction", "corrected", "Approve")
-    upgraded.wait_tasks("correction", "open", {"corrected": "failed", "pay_corrected": "upstream_failed"})
+    (refusal,) = upgraded.until(
+        "the refusal", lambda: upgraded.xcom("correction", "open", "corrected", "handoff_refused")
+    )
+    assert "would not get this correction" in refusal["reasons"][0]
+    assert upgraded.states("correction", "open")["pay_corrected"] is None
 
 
 def test_only_the_item_that_was_not_replaced_is_deployed(upgraded):
