@@ -16,7 +16,6 @@ from airflow_handoff._arguments.effective import (
     list_possible_values,
     read_arguments,
 )
-from airflow_handoff._request.downstream.expansion import list_aligned_tasks
 from airflow_handoff._request.downstream.reports import find_reports
 from airflow_handoff._request.parsing import dagchecks, dagwarnings
 from airflow_handoff._request.parsing.arguments import is_literal, to_string_list
@@ -132,10 +131,16 @@ def _add_rejection_rules(
         rules,
         unstopped_tasks=tuple(unstopped_ids),
         reports=tuple(find_reports(task)),
-        aligned_tasks=tuple(list_aligned_tasks(task)) if _list_inputs(task) else (),
+        aligned_tasks=_list_aligned_tasks(task) if _list_inputs(task) else (),
         runs_rejected_items=is_finding_ignored(task, "runs-for-rejected-items"),
     )
     return _add_joins(rules, task)
+
+
+def _list_aligned_tasks(task: Operator) -> tuple[str, ...]:
+    from airflow_handoff._request.downstream import expansion  # Only mapped approvals need its imports.
+
+    return tuple(expansion.list_aligned_tasks(task))
 
 
 def build_summary_record(task: Operator) -> task_rules.TaskRules:
