@@ -137,9 +137,9 @@ def test_the_printed_commands_upgrade_an_old_copy(language, file):
     path.write_text(path.read_text().replace(f'"{read_sdk_version(language)}"', '"0.1.0"', 1))
     if language == "go":
         for module in ("shop/sdk", "shop"):
-            subprocess.run(["go", "mod", "edit", "-go=1.24"], cwd=module, check=True)
+            subprocess.run(["go", "mod", "edit", "-go=1.26"], cwd=module, check=True)
         subprocess.run(["go", "mod", "vendor"], cwd="shop", check=True)
-        write("go.work", "go 1.24\nuse ./shop\n")
+        write("go.work", "go 1.26\nuse ./shop\n")
     (line,) = [line for line in run_handoff("bundle build shop").splitlines() if "Warning" in line]
     assert f"version 0.1.0 of the SDK, but Handoff has {read_sdk_version(language)}" in line
     search_path = os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]])

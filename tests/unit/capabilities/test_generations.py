@@ -74,7 +74,8 @@ def test_released_manifest_lacks_one_must_and_renders(sdk):
     assert (finding["rule"], finding["message"].split("`")[1]) == ("must-not-met", "dag-params")
     assert check(path.read_text()) == (0, [], [])
     jsonschema.validate(yaml.safe_load(path.read_text()), build_json_schema())
-    assert {name: cells[1] == "?" for name, cells in rows(path).items()} == declared(path.read_text())
+    claimed = {name: cells[1] in ("?", "✓", "✗") for name, cells in rows(path).items()}
+    assert claimed == declared(path.read_text())
 
 
 def test_our_manifests_and_new_ones_have_the_entries_of_airflows():

@@ -116,6 +116,14 @@ def gone(pid: int) -> bool:
         return True
 
 
+def wait_until_gone(pids: list[int]) -> None:
+    """A process that was killed closes its files before it has exited."""
+    end = time.monotonic() + 10
+    while not all(gone(pid) for pid in pids):
+        assert time.monotonic() < end, [pid for pid in pids if not gone(pid)]
+        time.sleep(0.05)
+
+
 def test_all_output_is_received(stage: Stage) -> None:
     """This covers all four channels and the exit code."""
     stage.python("""
@@ -247,10 +255,7 @@ def test_killing_the_host_stops_the_process_tree(tmp_path: Path) -> None:
     host.kill()
     host.wait()
     host.stdout.close()
-    end = time.monotonic() + 10
-    while not all(gone(pid) for pid in pids):
-        assert time.monotonic() < end, [pid for pid in pids if not gone(pid)]
-        time.sleep(0.05)
+    wait_until_gone(pids)
 
 
 def test_a_killed_guard_ends_the_runtime(stage: Stage) -> None:
@@ -261,7 +266,7 @@ def test_a_killed_guard_ends_the_runtime(stage: Stage) -> None:
     assert runtime is not None
     os.kill(stage.host.pid, signal.SIGKILL)
     stage.to_the_end()
-    assert gone(runtime)
+    wait_until_gone([runtime])
     assert stage.host.exit_code == -signal.SIGKILL
 
 
@@ -278,7 +283,7 @@ def test_a_child_does_not_outlive_a_killed_watchdog(stage: Stage, tmp_path: Path
     children = [int(pid) for pid in pids.read_text().split()]
     os.kill(stage.host.pid, signal.SIGKILL)
     stage.to_the_end()
-    assert all(gone(pid) for pid in children)
+    wait_until_gone(children)
     assert stage.host.exit_code == -signal.SIGKILL
 
 
