@@ -76,6 +76,7 @@ READS = [
     Read("/file", RUN + "&task_id=disposal&sha256={sha256}", FILE, set()),
     Read("/record", RUN + "&task_id=disposal", DECIDED, READERS),
     Read("/record", RUN + "&task_id=disposal", COMMENT, AUDITORS),
+    Read("/ask-again", RUN + "&task_id=disposal", DECIDED, READERS),
     Read("/inbox", "", PENDING, APPROVERS),
     Read("/inbox", "view=all", PENDING, READERS),
     Read("/next", "", "task_id=purchase", APPROVERS),

@@ -319,7 +319,11 @@ def test_rejection_of_one_item_does_not_start_the_join_of_a_pending_one(airflow,
     run.answer("ask", "Reject", index=0)
     assert run.state("pay") is None
     run.answer("ask", "Approve", index=1)
-    assert (run.state("prepare"), run.paid) == ("skipped", [])
+    # Outside a group, the rejection excludes only its own instance of pay.
+    assert (run.state("prepare"), sorted(run.paid)) == (
+        "skipped",
+        [] if expand is expand_group else ["B", "C"],
+    )
 
 
 def test_rejection_of_one_item_stops_a_join_over_other_items(airflow):
