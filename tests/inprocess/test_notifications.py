@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import sys
 from datetime import timedelta
 
 import pytest
@@ -71,6 +72,9 @@ def test_secrets_backend_serves_no_notifier(human, emails, monkeypatch, tmp_path
     connections = tmp_path / "connections.env"
     connections.write_text(f"smtp_default={os.environ['AIRFLOW_CONN_SMTP_DEFAULT']}")
     monkeypatch.delenv("AIRFLOW_CONN_SMTP_DEFAULT")
+    # Airflow 3.4 would keep this backend for later tests.
+    for module in filter(None, map(sys.modules.get, ("airflow.configuration", "airflow.sdk.configuration"))):
+        monkeypatch.setattr(module, "_secrets_backend_cache", {}, raising=False)
     monkeypatch.setenv("AIRFLOW__SECRETS__BACKEND", "airflow.secrets.local_filesystem.LocalFilesystemBackend")
     monkeypatch.setenv(
         "AIRFLOW__SECRETS__BACKEND_KWARGS", json.dumps({"connections_file_path": str(connections)})
@@ -99,7 +103,7 @@ def test_connection_in_the_test_database_wins_over_an_inherited_one(human, email
     inherit()
     hosts = []
     with create_session() as session:
-        session.add(connection := Connection(conn_id="smtp_default", conn_type="smtp", host="mock.example"))
+        session.add(connection := Connection(conn_id="smtp_default", conn_type="smtp", host="127.0.0.2"))
     try:
         human.run(
             build_dag(lambda context: hosts.append(BaseHook.get_connection("smtp_default").host)), wait=False
@@ -107,4 +111,4 @@ def test_connection_in_the_test_database_wins_over_an_inherited_one(human, email
     finally:
         with create_session() as session:
             session.delete(connection)
-    assert hosts == ["mock.example"]
+    assert hosts == ["127.0.0.2"]
