@@ -659,7 +659,7 @@ def test_webhook_extras_become_headers(monkeypatch: pytest.MonkeyPatch) -> None:
     from airflow_handoff.notifications import webhook
 
     with run_web_server() as (url, caught):
-        address = url.replace("http://", "http://:secret@")
+        address = url.replace("http://", "http://:made-up-token@")
         monkeypatch.setenv("AIRFLOW_CONN_HOOK", f"{address}/a%2Fb?x=1&timeout=5")
         webhook.RequestWebhook(webhook_conn_id="hook")(context(BOB))
     (message,) = caught
