@@ -200,7 +200,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             ("server.middleware.event_logs",),
             "Empties `extra` in `GET /eventLogs` for Handoff's entries about a deleted Dag.",
             "Keeps them from the users of a Dag that reuses its ID. Auditors of all Dags still get them.",
-            requires=(f"{_MODELS_PACKAGE}.event_logs:EventLogResponse(id, dag_id, event, extra)",),
+            requires=(f"{_MODELS_PACKAGE}.event_logs:EventLogResponse(event_log_id, dag_id, event, extra)",),
             routes=("GET /api/v2/eventLogs", "GET /api/v2/eventLogs/{event_log_id}"),
         ),
         Patch(
