@@ -57,7 +57,12 @@ class Comparison:
 
     def call(self, user, method, path, body, task_id=None):
         """Send a request to both Dags and compare the statuses. Return whether Handoff's succeeded."""
-        expected, actual = (run.call(user, method, path, body) for run in self.runs)
+        actual = self.handoff.call(user, method, path, body)
+        if actual.status_code == 409 and _clears_one_item(body) and "for other items" in actual.text:
+            # The manual lists this refusal. Neither run is cleared, so they stay comparable.
+            self.log.append(f"{user}: {method} {path} {body} would repeat other items")
+            return False
+        expected = self.standard.call(user, method, path, body)
         self.log.append(f"{user}: {method} {path} {body} -> {expected.status_code}, {actual.status_code}")
         if actual.status_code == expected.status_code or (task_id in self.diverged and actual.is_success):
             return actual.is_success
@@ -163,6 +168,10 @@ class Comparison:
                     "approved item did not run",
                     f"{node.name} ran {ran} of {approved}",
                 )
+
+
+def _clears_one_item(body):
+    return any(isinstance(task, list) for task in (body or {}).get("task_ids", ()))
 
 
 def _merged(states):
