@@ -34,7 +34,9 @@ class _Guard(BaseSecretsBackend):
 
     def get_connection(self, conn_id: str, team_name: str | None = None) -> Any:
         if self.is_set_by_test(conn_id):
-            environment = next(one for one in self.backends if type(one) is EnvironmentVariablesBackend)
+            environment = next(
+                backend for backend in self.backends if type(backend) is EnvironmentVariablesBackend
+            )
             return environment.get_connection(conn_id)
         # Only the test can have written to the temporary database.
         if row := MetastoreBackend().get_connection(conn_id):

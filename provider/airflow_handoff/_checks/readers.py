@@ -97,8 +97,14 @@ class ResultReaders:
         for task in self.work:
             if task.task_id not in served_ids:
                 inputs = self._inputs[task.task_id]
-                yield from ((task, one) for one in sorted(inputs.references) if one.task_id in source_ids)
-                yield from ((task, one) for one in inputs.constants if _is_among(one, own.constants))
+                yield from (
+                    (task, reference)
+                    for reference in sorted(inputs.references)
+                    if reference.task_id in source_ids
+                )
+                yield from (
+                    (task, constant) for constant in inputs.constants if _is_among(constant, own.constants)
+                )
 
     @functools.cached_property
     def _own_inputs(self) -> Inputs:

@@ -158,7 +158,9 @@ class _Correction:
         if _overlap(path, self._path):
             return True
         # The approver corrects such a total, or confirms that it stays.
-        if any(_overlap(path, one.path) and _overlap(self._path, one.rows_path) for one in self._totals):
+        if any(
+            _overlap(path, total.path) and _overlap(self._path, total.rows_path) for total in self._totals
+        ):
             return True
         return self._is_named_by_computed_field(path[0]) or self._changes_field(path[0])
 

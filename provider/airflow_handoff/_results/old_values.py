@@ -1,4 +1,4 @@
-"""Tell whether an input of a task is a value that a correction or a revision has replaced. All are JSON."""
+"""Check whether a task's input is a value that a correction or a revision has replaced. All are JSON."""
 
 from __future__ import annotations
 

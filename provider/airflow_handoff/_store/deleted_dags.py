@@ -1,4 +1,4 @@
-"""Tell the audit log entries of a Dag from those of a deleted Dag that had its ID.
+"""Distinguish the audit log entries of a Dag from those of a deleted Dag that had its ID.
 
 Airflow does not record when a Dag was created, and its audit log outlives it. An entry is a deleted Dag's if:
 

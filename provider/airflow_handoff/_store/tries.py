@@ -146,7 +146,7 @@ def load_earlier_tries(ti_ids: Collection[str]) -> dict[str, RequestRecord]:
     task_records = []
     for tries in list_earlier_tries() if ti_ids else ():
         task_records += _read_records(
-            tries, tries.id.in_([to_id_column_type(tries.id, one) for one in ti_ids])
+            tries, tries.id.in_([to_id_column_type(tries.id, ti_id) for ti_id in ti_ids])
         )
     return {record.ti_id: record for record in task_records}
 

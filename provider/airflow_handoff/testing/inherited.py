@@ -1,4 +1,4 @@
-"""Tell the connections of the caller's environment from those that a test sets.
+"""Distinguish the connections of the caller's environment from those that a test sets.
 
 pytest loads this module in every session, so it imports only the standard library.
 """

@@ -110,7 +110,7 @@ def _would_start_others(task: Operator, *, skips_one_index: bool) -> bool:
     if skips_one_index:  # Its other instances hold back a child, unless one skip decides about that.
         children = task.get_direct_relatives(upstream=False)
         finished = [child for child in children if child.trigger_rule in ("all_success", "none_skipped")]
-    rules = {later.trigger_rule for one in finished for later in one.get_flat_relatives(upstream=False)}
+    rules = {later.trigger_rule for task in finished for later in task.get_flat_relatives(upstream=False)}
     if task.inherits_from_empty_operator:  # It then succeeds, and the start check stops the work after it.
         return bool(rules & _STARTED_BY_SKIP) and rules.isdisjoint(_DEPEND_ON_SKIP)
     return bool(rules & (_STARTED_BY_SKIP | _DEPEND_ON_SKIP)) and _reaches_start_check(task)

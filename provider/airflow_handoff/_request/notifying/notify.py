@@ -385,7 +385,7 @@ class Notifications:
 
 
 def call_notifier(notifier: Any, context: Context, *, update: bool) -> None:
-    """Let a notifier send its messages, or update those that it has sent."""
+    """Call a notifier to send its messages, or to update those that it has sent."""
     if update:
         notifier.render_template_fields(context)
         notifier.update(context)

@@ -22,7 +22,9 @@ class ItemCheck:
         self._evidence = evidence
         deciders = map(graph.nodes.__getitem__, sorted(graph.upstream_deciders[node.task_id]))
         self._approvals = [decider for decider in deciders if decider.rules.kind == "approval"]
-        self._plans = [plan_rejection(graph, one.task_id) for one in self._approvals if one.is_mapped]
+        self._plans = [
+            plan_rejection(graph, approval.task_id) for approval in self._approvals if approval.is_mapped
+        ]
 
     def find_unapproved_items(self) -> Denials:
         """Return the instances that must not start for their item, or a join that needs all answers.

@@ -85,10 +85,10 @@ def describe_unconfirmed(
 ) -> dict[str, str]:
     """Return why *answer* is not accepted yet, for each total that it does not confirm."""
     reasons = {}
-    for one in outdated:
-        if one.total.name not in answer.kept_totals:
-            action = "Correct it, or confirm" if is_editable(one.total.name, state) else "Confirm"
-            reasons[one.total.name] = f"{one.describe()}. {action} that it stays."
+    for outdated_total in outdated:
+        if outdated_total.total.name not in answer.kept_totals:
+            action = "Correct it, or confirm" if is_editable(outdated_total.total.name, state) else "Confirm"
+            reasons[outdated_total.total.name] = f"{outdated_total.describe()}. {action} that it stays."
     return reasons
 
 

@@ -67,7 +67,10 @@ def _list_total_questions(user_input: FormInput) -> list[TotalQuestion]:
         return []
     values = user_input.values | user_input.draft_result.patch.to_form_values(state.question.form)
     outdated = totals.find_outdated_totals(request.record, state, values)
-    problems = {one.total.name: one.describe(user_input.form.formats) for one in outdated}
+    problems = {
+        outdated_total.total.name: outdated_total.describe(user_input.form.formats)
+        for outdated_total in outdated
+    }
     for name in totals.list_totals_from_task(state):
         label = stated_totals.format_total_name(name)
         problems.setdefault(name, f"{label} may no longer equal the sum of the rows")

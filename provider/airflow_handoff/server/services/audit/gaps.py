@@ -1,4 +1,4 @@
-"""Say which decisions a list lacks. Filters by text and approver do not apply. Blocks on the database."""
+"""Report the decisions that a list lacks. Text and approver filters do not apply. Blocks on the database."""
 
 from __future__ import annotations
 

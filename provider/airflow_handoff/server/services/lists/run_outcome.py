@@ -42,7 +42,7 @@ def combine_outcomes(run_requests: Sequence[RunRequest]) -> RunOutcome:
     graph = _read_graph(starts.read_effective_dag_version(last_record.ti_id))
     verdicts = _read_summaries(graph, last_record) if graph else {}
     # The last iteration of a loop decides for the earlier ones.
-    latest = {(one.request.record.task_id, one.request.record.map_index): one for one in run_requests}
+    latest = {(item.request.record.task_id, item.request.record.map_index): item for item in run_requests}
     approvals = []
     decided = []
     for run_request in latest.values():
@@ -51,7 +51,7 @@ def combine_outcomes(run_requests: Sequence[RunRequest]) -> RunOutcome:
             decided.append(approvals[-1])
         elif run_request.outcome:
             decided.append(RunOutcome(run_request.outcome["outcome"], run_request.request))
-    if unapproved := [one for one in approvals if one.outcome not in APPROVED_OUTCOMES]:
+    if unapproved := [approval for approval in approvals if approval.outcome not in APPROVED_OUTCOMES]:
         return max(reversed(unapproved), key=_rank_outcome)
     if not decided or (decided[-1].outcome in APPROVED_OUTCOMES and _is_yet_to_ask(graph, last_record)):
         return RunOutcome()

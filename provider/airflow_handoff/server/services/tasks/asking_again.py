@@ -185,7 +185,7 @@ def _list_names(task_ids: Iterable[str]) -> str:
 
 
 async def clear_as_planned(planned: PlannedClear, user: BaseUser, airflow: AirflowClient) -> None:
-    """Let Airflow clear the instances, as the user.
+    """Clear the instances through Airflow's API, as the user.
 
     :raises ApiError: If it has cleared nothing.
     """
