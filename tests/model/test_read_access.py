@@ -25,7 +25,7 @@ from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.operators.hitl import ApprovalOperator
 from airflow_handoff.server.api.rest import build_api_app
 from airflow_handoff.server.pages.app import build_pages_app
-from airflow_handoff.server.pages.request.stages import describe_earlier_stages
+from airflow_handoff.server.presentation.stages import describe_earlier_stages
 from airflow_handoff.server.services.users.respondents import find_unauthorized_recipients
 
 PENDING, DECIDED, FILE = "Buy a zeppelin", "Sell the lighthouse", "The scanned offer"

@@ -26,8 +26,8 @@ from airflow_handoff.server.caller import BYTES_ONLY, JSON_ONLY, Client, LoopIte
 from airflow_handoff.server.errors import ApiError, register_error_handlers
 from airflow_handoff.server.limits import RequestLimitsMiddleware
 from airflow_handoff.server.pages import app as pages
-from airflow_handoff.server.pages.request import stages
-from airflow_handoff.server.pages.request.timeline import describe_timeline
+from airflow_handoff.server.presentation import stages
+from airflow_handoff.server.presentation.timeline import describe_timeline
 from airflow_handoff.server.services import downloads, uploads
 from airflow_handoff.server.services.answers import callbacks
 from airflow_handoff.server.services.answers.answer import AnswerService

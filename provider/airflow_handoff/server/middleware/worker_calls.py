@@ -29,7 +29,7 @@ from airflow_handoff.hitl.delivery.revocations import decode_users_key
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange, replay_body, transform_response
 from airflow_handoff.server.middleware.fallback import FAILURE_MESSAGE
-from airflow_handoff.server.pages.request import stages
+from airflow_handoff.server.presentation import stages
 from airflow_handoff.server.services import object_reads, request_files, unused_uploads
 from airflow_handoff.server.services.audit import recording
 from airflow_handoff.server.services.request import is_handled_by_handoff

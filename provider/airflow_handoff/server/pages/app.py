@@ -38,8 +38,9 @@ from airflow_handoff.server.pages.inbox import export, history, lists, one_by_on
 from airflow_handoff.server.pages.inbox.list_query import ListQuery, read_position
 from airflow_handoff.server.pages.localization import read_browser_formats
 from airflow_handoff.server.pages.notices import Notice
-from airflow_handoff.server.pages.request import changes, downloads, file_inputs, media, receipt, view
+from airflow_handoff.server.pages.request import changes, downloads, file_inputs, media, view
 from airflow_handoff.server.pages.unsent import browser_storage, form_input
+from airflow_handoff.server.presentation import receipt
 from airflow_handoff.server.scope import RETURN_COOKIE, is_link_route
 from airflow_handoff.server.services import uploads
 from airflow_handoff.server.services.answers import withdrawal

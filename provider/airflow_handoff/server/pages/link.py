@@ -32,8 +32,9 @@ from airflow_handoff.server.limits import RateLimiter
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.html import build_page_url, get_base_path, render_page
 from airflow_handoff.server.pages.localization import read_browser_formats
-from airflow_handoff.server.pages.request import downloads, file_inputs, media, receipt, view
+from airflow_handoff.server.pages.request import downloads, file_inputs, media, view
 from airflow_handoff.server.pages.unsent import browser_storage, form_input
+from airflow_handoff.server.presentation import receipt
 from airflow_handoff.server.scope import HIDDEN_QUERY_KEY
 from airflow_handoff.server.services import signing, uploads
 from airflow_handoff.server.services.answers.answer import MAX_VOTE_ATTEMPTS, AnswerService

@@ -26,7 +26,7 @@ from airflow_handoff.hitl.question import COMMENT, REJECT, Respondent
 from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.pages.request.receipt import confirm_answer, explain_error
+from airflow_handoff.server.presentation.receipt import confirm_answer, explain_error
 from airflow_handoff.server.services.answers.answer import AnswerService, NotSavedYet
 from airflow_handoff.server.services.answers.shown_question import ShownQuestion
 from airflow_handoff.server.services.answers.validation import (

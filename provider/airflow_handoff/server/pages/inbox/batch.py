@@ -34,7 +34,7 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.localization import format_origin
 from airflow_handoff.server.pages.notices import Notice
-from airflow_handoff.server.pages.request import receipt, stages
+from airflow_handoff.server.presentation import receipt, stages
 from airflow_handoff.server.services.answers.answer import AnswerService, NotSavedYet
 from airflow_handoff.server.services.answers.saving import AcceptedAnswer
 from airflow_handoff.server.services.answers.shown_question import ShownQuestion

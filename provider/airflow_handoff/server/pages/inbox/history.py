@@ -31,12 +31,12 @@ from airflow_handoff.server.pages.html import (
 from airflow_handoff.server.pages.inbox.list_query import ListQuery
 from airflow_handoff.server.pages.inbox.previews import describe_table
 from airflow_handoff.server.pages.localization import read_browser_formats
-from airflow_handoff.server.pages.request.timeline import (
+from airflow_handoff.server.pages.task_facts import describe_task_result, read_requester_names
+from airflow_handoff.server.presentation.timeline import (
     build_record_timeline,
     convert_log_entry,
     describe_logged_action,
 )
-from airflow_handoff.server.pages.task_facts import describe_task_result, read_requester_names
 from airflow_handoff.server.services.audit import (
     history,
     reading,

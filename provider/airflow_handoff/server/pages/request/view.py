@@ -39,10 +39,7 @@ from airflow_handoff.server.pages.request import (
     chosen_files,
     content,
     details,
-    receipt,
     rounds,
-    stages,
-    timeline,
 )
 from airflow_handoff.server.pages.request.refusals import mark_fields
 from airflow_handoff.server.pages.table import actions, corrections, index, summary
@@ -57,6 +54,7 @@ from airflow_handoff.server.pages.unsent.form_input import (
 from airflow_handoff.server.pages.unsent.kept_input import KeptInput, build_restore_notice
 from airflow_handoff.server.pages.unsent.table_input import UnsentEdits
 from airflow_handoff.server.pages.unsent.unsent_input import sign_inputs
+from airflow_handoff.server.presentation import receipt, stages, timeline
 from airflow_handoff.server.services.answers import withdrawal
 from airflow_handoff.server.services.answers.answer import AnswerService, NotSavedYet
 from airflow_handoff.server.services.answers.validation import find_restriction

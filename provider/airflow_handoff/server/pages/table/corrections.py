@@ -17,10 +17,10 @@ from airflow_handoff.hitl.tables import authors
 from airflow_handoff.hitl.tables.correction import CorrectionText
 from airflow_handoff.hitl.tables.earlier_rounds import list_earlier_corrections, list_earlier_exclusions
 from airflow_handoff.hitl.tables.review import Patch, TableReview
-from airflow_handoff.server.pages.request.timeline import TimelineEntry
 from airflow_handoff.server.pages.table.change_groups import ChangeGroup, group_changes
 from airflow_handoff.server.pages.table.index import PatchedRows
 from airflow_handoff.server.pages.unsent.form_input import FormInput
+from airflow_handoff.server.presentation.timeline import TimelineEntry
 
 
 class EarlierChange(NamedTuple):

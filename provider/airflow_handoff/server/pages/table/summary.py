@@ -13,10 +13,10 @@ from airflow_handoff.hitl.tables import stated_totals
 from airflow_handoff.hitl.tables.correction import CorrectionText
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.hitl.tables.sums import describe_skipped
-from airflow_handoff.server.pages.request.receipt import describe_released_rows
 from airflow_handoff.server.pages.table import bulk, change_groups, selection, sums, typos
 from airflow_handoff.server.pages.table.index import PatchedRows, TableIndex
 from airflow_handoff.server.pages.unsent.form_input import FormInput
+from airflow_handoff.server.presentation.receipt import describe_released_rows
 from airflow_handoff.server.services.answers import totals
 
 

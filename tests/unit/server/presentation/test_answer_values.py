@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from airflow_handoff.hitl.presentation.result import ENGLISH
 from airflow_handoff.hitl.question import FormField
-from airflow_handoff.server.pages.request.answer_values import describe_values, summarize_answer
+from airflow_handoff.server.presentation.answer_values import describe_values, summarize_answer
 
 DEFAULTS = {"host": "h" * 70, "reason": "word " * 40, "ticket": None, "amount": 100}
 FORM = {name: FormField(name, has_default=True, value=value) for name, value in DEFAULTS.items()}

@@ -21,7 +21,7 @@ from airflow_handoff.hitl.presentation.status import CountedAnswer, Status
 from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.pages.html import build_page_query
-from airflow_handoff.server.pages.request import answer_values, timeline
+from airflow_handoff.server.presentation import answer_values, timeline
 from airflow_handoff.server.services.audit import reading
 from airflow_handoff.server.services.descriptions import read_description
 from airflow_handoff.server.services.request import StoredRequest

@@ -1,0 +1,1 @@
+"""What the pages, the REST API and Slack say about a request and its answers."""
