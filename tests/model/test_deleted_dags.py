@@ -97,6 +97,7 @@ def log_cli_deletion(run):
 
 @pytest.mark.compat
 def test_a_new_dag_does_not_inherit_the_records_of_its_id(airflow):
+    Payments(airflow, build_chairs)  # Airflow 3.1 repeats an entry for each task instance with its task ID.
     run = Payments(airflow, build_salaries)
     run.answer("review", "Approve")
     approver, auditor = (add_local_user(run, role) for role in ("Approver", "Auditor"))

@@ -96,6 +96,20 @@ def test_moved_model_withholds_only_what_cannot_be_masked(airflow, move_model):
         assert [response.status_code for response in responses] == [503, 200]
 
 
+def test_moved_model_withholds_only_the_details_of_own_entries(airflow, move_model):
+    def list_detailed_events():
+        entries = airflow.call("admin", "GET", f"/api/v2/eventLogs?dag_id={run.dag_id}").json()["event_logs"]
+        return {entry["event"] for entry in entries if entry["extra"]}
+
+    run = Payments(airflow, guarded)
+    run.answer("ask", "Approve")
+    events = list_detailed_events()
+    move_model("airflow.jobs.job.Job")
+    own_events = {event for event in events if event.startswith("handoff_")} | {"update_hitl_detail"}
+    assert events - list_detailed_events() == own_events
+    assert "handoff_requested" in own_events
+
+
 def test_dag_with_approvals_runs_without_its_guards_after_a_model_has_moved(airflow, move_model, configure):
     configure("guards", "False")
     run = Payments(airflow, guarded)

@@ -18,6 +18,7 @@ from dev.payments import Payments, add_step, invoices, pay, review
 from dev.plans import format_plan, record_statements
 from sqlalchemy import update
 from tests.model.reviews import Review
+from tests.model.roles import add_user
 from tests.model.run import Forms, Run
 from tests.model.scenarios import CALLBACK, RESULT_QUORUM, Scenario
 from tests.model.test_complete_record import RETRY, Asking, build_retried_operator
@@ -142,6 +143,17 @@ def test_a_record_and_an_export_read_only_their_dag(airflow):
             responses = [airflow.call("admin", "GET", path).raise_for_status() for path in paths]
         assert "Alpha" in responses[0].text
         run.call("rita", "DELETE", run.path)
+
+
+@pytest.mark.usefixtures("batch")
+def test_a_status_and_the_event_logs_read_only_their_dag(airflow):
+    run = Payments(airflow, lambda: add_group([*"AB"]))
+    run.answer("settle.review", "Approve", index=0)
+    auditor = f"auditor_of_{run.dag_id}"
+    add_user(airflow, auditor, "Auditor", dags=f"DAG:{run.dag_id}")
+    for path in (f"/handoff/v1/dags/{run.dag_id}/runs/R", f"/api/v2/eventLogs?dag_id={run.dag_id}"):
+        with assert_no_scans():
+            airflow.call(auditor, "GET", path).raise_for_status()
 
 
 @pytest.mark.usefixtures("batch")

@@ -22,6 +22,7 @@ EXCLUDED = "excluded"
 class Event:
     """Events in Airflow's audit log."""
 
+    PREFIX = "handoff_"
     RUN_TRIGGERED = "handoff_run_triggered"
     REQUESTED = "handoff_requested"
     ANSWER = "handoff_answer"
@@ -52,6 +53,10 @@ class Event:
     UPLOAD = "handoff_upload"
     #: Takes, renews or releases the place of a delayed answer.
     TICKET = "handoff_ticket"
+
+
+#: If Handoff serves Airflow's answer endpoint, it writes the entry itself, which begins with one of these.
+SERVED_ANSWER_PREFIXES = ('{"version": ', '{"ti_id": ')
 
 
 class Variable:

@@ -13,7 +13,7 @@ from airflow.models.log import Log
 from sqlalchemy import Text, and_, func, literal, or_, select, type_coerce
 from sqlalchemy.orm import aliased
 
-from airflow_handoff._schema.keys import Event
+from airflow_handoff._schema.keys import SERVED_ANSWER_PREFIXES, Event
 from airflow_handoff._store import audit_log, tries
 from airflow_handoff._store.entry_conditions import match_same_task
 from airflow_handoff._store.inbox import RequestFilters
@@ -37,8 +37,7 @@ def match_unserved() -> Any:
 
 
 def _match_own_fields() -> Any:
-    """If Handoff serves the endpoint, it writes the entry itself, beginning with one of these fields."""
-    return Log.extra.startswith('{"version": ') | Log.extra.startswith('{"ti_id": ')
+    return or_(*(Log.extra.startswith(prefix) for prefix in SERVED_ANSWER_PREFIXES))
 
 
 @cache_by_dialect
@@ -83,9 +82,8 @@ def read_confirming_attempts(entry_ids: Collection[int]) -> dict[int, str | None
 
 
 def has_answers(filters: RequestFilters) -> bool:
-    """Return whether a period has any such entry. This is quicker than planning the other queries."""
-    in_period = match_time_range(Log.dttm, filters.since, filters.until)
-    return bool(fetch_rows(select(Log.id).where(match_written_by_airflow(), *in_period).limit(1)))
+    """Return whether the filters leave any such entry. This is quicker than planning the other queries."""
+    return bool(fetch_rows(select(Log.id).where(*_match_filters(filters)).limit(1)))
 
 
 def count_answers(filters: RequestFilters, *, only_bypassed: bool) -> dict[tuple[str, str], int]:
@@ -96,16 +94,17 @@ def count_answers(filters: RequestFilters, *, only_bypassed: bool) -> dict[tuple
     if not has_answers(filters):
         return {}
     query = select(Log.dag_id, Log.task_id, func.count()).where(
-        match_written_by_airflow(),
-        *filters.build_conditions(Log),
-        *filters.entry_conditions,
-        *match_time_range(Log.dttm, filters.since, filters.until),
-        ~_match_forwarded(),
+        *_match_filters(filters), *filters.entry_conditions, ~_match_forwarded()
     )
     if only_bypassed:
         query = query.where(_match_bypassed())
     rows = fetch_rows(query.group_by(Log.dag_id, Log.task_id))
     return {(dag_id, task_id): count for dag_id, task_id, count in rows}
+
+
+def _match_filters(filters: RequestFilters) -> list[Any]:
+    in_period = match_time_range(Log.dttm, filters.since, filters.until)
+    return [match_written_by_airflow(), *filters.build_conditions(Log), *in_period]
 
 
 def _select_confirming_tries(source: tries.Tries) -> AnySelect:

@@ -22,7 +22,6 @@ from airflow.models.dagrun import DagRun
 from airflow.models.log import Log
 from sqlalchemy import case, func, literal, null, select
 
-from airflow_handoff._store import airflow_answers
 from airflow_handoff._store.sql import fetch_rows
 from airflow_handoff._utils.timestamps import assume_utc
 from airflow_handoff.compat.versions import KEEPS_LAST_DAG_VERSION
@@ -32,7 +31,6 @@ if TYPE_CHECKING:
 
 #: Airflow's events for deleting a Dag, in its REST API and in its CLI.
 _DELETION_EVENTS = ("delete_dag", "cli_dag_delete")
-EVENT_PREFIX = "handoff_"
 
 
 def match_living_dags() -> ColumnElement[bool]:
@@ -55,11 +53,10 @@ def match_living_dags() -> ColumnElement[bool]:
     return is_living  # type: ignore[no-any-return]
 
 
-def filter_own_entries(entry_ids: Collection[int]) -> list[int]:
-    """Return those entries that Handoff has written about a deleted Dag. Blocks on the database."""
-    is_own = Log.event.startswith(EVENT_PREFIX) | ~airflow_answers.match_unserved()
-    query = select(Log.id).where(Log.id.in_(list(entry_ids)), is_own, ~match_living_dags())
-    return [entry_id for (entry_id,) in fetch_rows(query)]
+def filter_living_entries(entry_ids: Collection[int]) -> set[int]:
+    """Return those entries that belong to a Dag that exists. Blocks on the database."""
+    query = select(Log.id).where(Log.id.in_(list(entry_ids)), match_living_dags())
+    return {entry_id for (entry_id,) in fetch_rows(query)}
 
 
 def _read_deletion_times() -> dict[str, datetime]:

@@ -111,7 +111,12 @@ class HandoffMiddleware:
         await self._serve_masked(self._serve_hitl_details, None, scope, receive, send)
 
     async def _mask_event_logs(self, scope: Scope, receive: Receive, send: Send) -> None:
-        await _try_import("middleware.event_logs").serve_event_logs(self.app, scope, receive, send)
+        from airflow_handoff.server.middleware.fallback import withhold_entry_details
+
+        if event_logs := _try_import("middleware.event_logs"):
+            await event_logs.serve_event_logs(self.app, scope, receive, send)
+        else:
+            await withhold_entry_details(self.app, scope, receive, send)
 
     async def _record_requester(self, scope: Scope, receive: Receive, send: Send) -> None:
         requester = _try_import("middleware.requester")
@@ -283,7 +288,7 @@ _ROUTES = [
         _Route("PATCH", _ANSWER_PATH.pattern, _M._route_answer),
         _Route("GET", ".*/api/v2(/.*)?/hitlDetails", _M._mask_hitl_details),
         _Route("GET", rf"{_INSTANCE}/state-store(/.*)?$", _M._mask_state_store),
-        _Route("GET", "/api/v2/eventLogs", _M._mask_event_logs, "middleware.event_logs"),
+        _Route("GET", "/api/v2/eventLogs", _M._mask_event_logs),
         _Route("GET", "/ui/dags$", _M._mask_dag_list),
         _Route("POST", _NEW_RUN_PATH, _M._record_requester, "middleware.requester"),
         _Route("change", "/api/v2/(dags/[^/]+/|backfills)", _M._serve_with_guards),

@@ -6,9 +6,9 @@ from starlette.concurrency import run_in_threadpool
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import deleted_dags
 from airflow_handoff.server.exchanges import BufferedResponse, buffer_response
+from airflow_handoff.server.middleware.fallback import list_own_entries
 from airflow_handoff.server.middleware.guarded_call import GuardedCall
 
 
@@ -25,13 +25,12 @@ async def serve_event_logs(app: ASGIApp, scope: Scope, receive: Receive, send: S
 
 def _remove_details(response: BufferedResponse, call: GuardedCall) -> BufferedResponse:
     content = response.parse_json()
-    entries_by_id = {
-        entry["event_log_id"]: entry
-        for entry in content.get("event_logs", [content])
-        if entry["dag_id"] and entry["event"].startswith((deleted_dags.EVENT_PREFIX, Event.AIRFLOW_ANSWER))
-    }
-    if not entries_by_id or (call.user and apiserver.may_audit_all_dags(call.user)):
+    entries = list_own_entries(content)
+    if not entries or (call.user and apiserver.may_audit_all_dags(call.user)):
         return response
-    for entry_id in deleted_dags.filter_own_entries(entries_by_id):
-        entries_by_id[entry_id]["extra"] = None
+    # Airflow 3.1 can list an entry more than once.
+    living_ids = deleted_dags.filter_living_entries({entry["event_log_id"] for entry in entries})
+    for entry in entries:
+        if entry["event_log_id"] not in living_ids:
+            entry["extra"] = None
     return response.copy_with_json(content)

@@ -15,6 +15,7 @@ from starlette.concurrency import run_in_threadpool
 from starlette.requests import Request
 from starlette.types import ASGIApp, Receive, Scope, Send
 
+from airflow_handoff._schema.keys import SERVED_ANSWER_PREFIXES, Event
 from airflow_handoff.server.errors import ProblemResponse
 from airflow_handoff.server.exchanges import BufferedResponse, buffer_response, replay_body
 from airflow_handoff.server.known_dags import ApprovalsUnknown, may_have_approvals
@@ -56,6 +57,30 @@ def list_hitl_details(content: dict[str, Any]) -> list[dict[str, Any]]:
         return [detail for dag in content["dags"] for detail in dag["pending_actions"]]
     details: list[dict[str, Any]] = content.get("hitl_details", [content])
     return details
+
+
+async def withhold_entry_details(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> None:
+    """Run *app*, and remove the details of all of Handoff's audit log entries about Dags."""
+
+    async def send_without_details(response: BufferedResponse) -> None:
+        content = response.parse_json()
+        for entry in list_own_entries(content):
+            entry["extra"] = None
+        await response.copy_with_json(content).send_to(send)
+
+    await app(scope, receive, buffer_response(send_without_details, {200}, send))
+
+
+def list_own_entries(content: dict[str, Any]) -> list[dict[str, Any]]:
+    """Return Handoff's entries about Dags in a response of Airflow that has one entry, or a list of them."""
+    return [entry for entry in content.get("event_logs", [content]) if entry["dag_id"] and _is_own(entry)]
+
+
+def _is_own(entry: dict[str, Any]) -> bool:
+    event: str = entry["event"]
+    if event == Event.AIRFLOW_ANSWER:
+        return str(entry["extra"]).startswith(SERVED_ANSWER_PREFIXES)
+    return event.startswith(Event.PREFIX)
 
 
 async def block_dags_with_approvals(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> None:
