@@ -73,6 +73,7 @@ SQL_PATHS = (
     "tests/model/test_file_parts.py",
     "tests/model/test_history.py",
     "tests/model/test_list_queries.py",
+    "tests/model/test_origins.py",
     "tests/model/test_requester.py",
     "tests/model/test_reservations.py",
     "tests/model/test_woken_tasks.py::test_answer_keeps_a_queued_task",

@@ -182,6 +182,16 @@ def fetch_display_names(ti: Any, names: Sequence[str]) -> dict[str, str]:
     return display_names
 
 
+def has_shared_name(ti: Any, user: Respondent | None) -> bool:
+    """Return whether a recipient could take this Dag's name for another's. An error counts as no."""
+    try:
+        return bool(
+            comms.pull_from_database(ti, Call.SHARED_NAME + encode_json(user and user.model_dump()))["shared"]
+        )
+    except Exception:
+        return False
+
+
 def fetch_role_members(ti: Any, role: str) -> list[dict[str, str]]:
     """Return the ``id`` and ``name`` of each active user with a FAB role."""
     return _fetch_list(ti, Call.ROLE_MEMBERS + encode_json(role))

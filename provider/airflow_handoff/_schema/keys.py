@@ -128,6 +128,7 @@ class Call:
     REQUESTER = "handoff_requester"
     EMAIL_ADDRESSES = "handoff_email_addresses_"
     DISPLAY_NAMES = "handoff_display_names_"
+    SHARED_NAME = "handoff_shared_name_for_"
     ROLE_MEMBERS = "handoff_role_members_"
     EARLIER_DECISION = "handoff_earlier_decision_"
     EARLIER_RESULT = "handoff_had_result_for_"

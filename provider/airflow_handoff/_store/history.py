@@ -218,7 +218,7 @@ def build_entry_conditions(filters: RequestFilters) -> list[Any]:
     matching_entries = select(other_log.id).where(
         *_match_same_or_retry(other_log, Log),
         other_log.event.in_(DESCRIBING_EVENTS),
-        *(_match_word(other_log, word) for word in filters.words),
+        *(_match_word(other_log, word, filters) for word in filters.words),
     )
     matching_rows = select_requests(filters, TI.id).where(
         *match_same_task(TI, Log), build_map_index_column() == Log.map_index
@@ -228,7 +228,7 @@ def build_entry_conditions(filters: RequestFilters) -> list[Any]:
     matching_rows = matching_rows.correlate(Log)
     is_matching_answer = airflow_answers.match_written_by_airflow() & (
         airflow_answers.match_confirmed(lambda source: _match_words_in_try(source, filters))
-        | and_(*(match_word_in_origin(Log, word) for word in filters.words))
+        | and_(*(match_word_in_origin(Log, word, filters) for word in filters.words))
     )
     return [
         *filters.build_conditions(Log),
@@ -302,7 +302,7 @@ def _select_unlogged(source: tries.Tries, filters: RequestFilters, closed_at: An
 
 def _match_words_in_try(source: tries.Tries, filters: RequestFilters) -> list[Any]:
     return [
-        match_word_in_detail(source.detail, word) | match_word_in_origin(source.task, word)
+        match_word_in_detail(source.detail, word) | match_word_in_origin(source.task, word, filters)
         for word in filters.words
     ]
 
@@ -321,7 +321,7 @@ def _select_unconfirmed(filters: RequestFilters) -> AnySelect:
         *filters.build_conditions(Log),
         *filters.entry_conditions,
         *match_time_range(Log.dttm, filters.since, filters.until),
-        *(match_word_in_origin(Log, word) for word in filters.words),
+        *(match_word_in_origin(Log, word, filters) for word in filters.words),
     )
     return tries.include_all(query.where(_match_approver(Log, filters)) if filters.approver else query)
 
@@ -337,7 +337,7 @@ def _match_earlier_question(filters: RequestFilters, log_table: Any = None) -> C
         (asked.event == Event.REQUESTED) | is_draft,
         *filters.build_conditions(asked),
         *match_time_range(asked.dttm, filters.since, filters.until),
-        *(_match_word(asked, word) for word in filters.words),
+        *(_match_word(asked, word, filters) for word in filters.words),
         later.event.in_(DESCRIBING_EVENTS),
         *_match_same_or_retry(later, asked),
     )
@@ -355,7 +355,7 @@ def _match_words_in_outcome(filters: RequestFilters) -> Any:
         Log.event == Event.OUTCOME,
         *filters.build_conditions(Log),
         *match_time_range(Log.dttm, filters.since, until=None),
-        *(_match_word(Log, word) for word in filters.words),
+        *(_match_word(Log, word, filters) for word in filters.words),
     )
     if HAS_REGIONS:
         return current_id.in_(outcomes)
@@ -367,7 +367,7 @@ def _match_word_in_answered(word: str, filters: RequestFilters) -> ColumnElement
     from airflow.models.hitl import HITLDetail
 
     if get_dialect() != "postgresql" or len(filters.words) > 1 or filters.run_ids is not None:
-        return match_word_in_request(word)
+        return match_word_in_request(word, filters)
     # Without a subquery, the join with the task instances carries every body and form, and spills to disk.
     # With several words, that costs less than one scan for each.
     detail = aliased(HITLDetail)
@@ -376,7 +376,7 @@ def _match_word_in_answered(word: str, filters: RequestFilters) -> ColumnElement
         *match_time_range(detail.responded_at, filters.since, filters.until),
         match_word_in_detail(detail, word),
     )
-    return matching_details.exists() | match_word_in_task(word)
+    return matching_details.exists() | match_word_in_task(word, filters)
 
 
 def _select_logged(filters: RequestFilters) -> AnySelect:
@@ -390,7 +390,7 @@ def _select_logged(filters: RequestFilters) -> AnySelect:
         )
         query = query.where(answers.exists())
     if filters.words:
-        in_last_entry = and_(*(_match_word(Log, word) for word in filters.words))
+        in_last_entry = and_(*(_match_word(Log, word, filters) for word in filters.words))
         query = query.where(
             in_last_entry | _match_words_before_retry(filters) | _match_earlier_question(filters, Log)
         )
@@ -410,7 +410,7 @@ def _match_words_before_retry(filters: RequestFilters) -> ColumnElement[bool]:
         *filters.build_conditions(Log),
         *filters.entry_conditions,
         *match_time_range(Log.dttm, filters.since, filters.until),
-        *(_match_word(Log, word) for word in filters.words),
+        *(_match_word(Log, word, filters) for word in filters.words),
     )
     is_match = tuple_(*task).in_(tasks.correlate(None))
     return and_(Log.try_number > 1, ~Log.extra.contains(_SUBJECT_MARKER), is_match)
@@ -429,13 +429,24 @@ def _list_json_spellings(names: Sequence[str]) -> list[str]:
     return sorted({json.dumps(name, ensure_ascii=is_ascii) for name in names for is_ascii in (True, False)})
 
 
-def _match_word(log_table: Any, word: str) -> ColumnElement[bool]:
+def _match_word(log_table: Any, word: str, filters: RequestFilters) -> ColumnElement[bool]:
     question = select_json_between(log_table.extra, _SUBJECT_MARKER, '"responded_at": ')
     return or_(
         *(match_json_substring(question, spelling) for spelling in list_spellings(word)),
         match_substring(log_table.dag_id, word),
         match_substring(log_table.run_id, word),
+        _match_requester(log_table, filters.usernames_by_word.get(word, ())),
     )
+
+
+def _match_requester(log_table: Any, usernames: Sequence[str]) -> ColumnElement[bool]:
+    """Match the entries that name one of these accounts as the requester. They outlive their run."""
+    if not usernames:
+        return false()
+    requester = select_json_between(log_table.extra, '"requester": {', ', "run_type": ')
+    username = select_json_between(requester, '"username": ', "}")
+    is_match: ColumnElement[bool] = username.in_(_list_json_spellings(usernames))
+    return is_match
 
 
 @cache_by_dialect

@@ -7,13 +7,14 @@ from __future__ import annotations
 
 import functools
 import re
-from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from airflow.models.dag import DagModel
 from airflow.models.dagrun import DagRun
+from airflow.models.log import Log
 from airflow.models.taskinstance import TaskInstance as TI
 from airflow.models.xcom import XComModel
 from sqlalchemy import (
@@ -31,8 +32,9 @@ from sqlalchemy import (
     select,
     type_coerce,
 )
+from sqlalchemy.orm import aliased
 
-from airflow_handoff._schema.keys import STATE, XCom
+from airflow_handoff._schema.keys import STATE, Event, XCom
 from airflow_handoff._store.entry_conditions import (
     match_same_task,
     match_tasks_with_answer,
@@ -56,7 +58,7 @@ from airflow_handoff._store.sql import (
     sort_query,
 )
 from airflow_handoff._utils.timestamps import assume_utc
-from airflow_handoff.compat.versions import HAS_REGIONS
+from airflow_handoff.compat.versions import HAS_PARTITIONS, HAS_REGIONS
 
 if TYPE_CHECKING:
     from sqlalchemy.sql import ColumnElement
@@ -79,7 +81,8 @@ class RequestFilters:
     :param run_ids: The allowed runs, or ``None`` for all.
     :param dag: A case-insensitive part of the Dag ID.
     :param text: Case-insensitive words, each of which must occur in the subject, body, form, table, votes,
-        Dag ID or run ID.
+        origin or the requester's name.
+    :param usernames_by_word: For each of those words, the accounts whose full name has it.
     :param approver: For closed requests, part of the name of a user who answered, or of their delegator.
     :param usernames: The accounts that *approver* matches. Many entries have only a username.
     :param user_ids: The IDs of those accounts. A HITL row has only the ID and a display name.
@@ -109,6 +112,7 @@ class RequestFilters:
     run_ids: Collection[str] | None = None
     ti_ids: Sequence[str] | None = None
     entry_conditions: Sequence[Any] = ()
+    usernames_by_word: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
     def build_conditions(self, table: Any) -> list[Any]:
         """Return the conditions on the Dag, run and task columns of a model."""
@@ -128,7 +132,13 @@ class RequestFilters:
     @property
     def words(self) -> list[str]:
         """The search terms."""
-        return self.text.split()[:MAX_SEARCH_WORDS]
+        return split_search_text(self.text)
+
+
+def split_search_text(text: str) -> list[str]:
+    """Return the search terms, without the punctuation with which a list joins the parts of an origin."""
+    words = [word.strip("()") or word for word in text.split() if word != "·"]
+    return words[:MAX_SEARCH_WORDS]
 
 
 def list_spellings(word: str) -> list[str]:
@@ -164,7 +174,9 @@ def select_requests(filters: RequestFilters, *columns: Any) -> AnySelect:
         run = select(DagRun.id).where(DagRun.dag_id == TI.dag_id, DagRun.run_id == TI.run_id)
         run = run.where(DagRun.triggering_user_name.in_(filters.started_by)).correlate(TI)
         query = query.where(run.exists())
-    in_requests = (match_word_in_request(word) | _match_word_in_table(word) for word in filters.words)
+    in_requests = (
+        match_word_in_request(word, filters) | _match_word_in_table(word) for word in filters.words
+    )
     return query.where(*filters.build_conditions(TI), *in_requests)
 
 
@@ -195,11 +207,11 @@ def select_question_subject() -> Any:
     return _select_state_field("question", "subject")
 
 
-def match_word_in_request(word: str) -> ColumnElement[bool]:
+def match_word_in_request(word: str, filters: RequestFilters) -> ColumnElement[bool]:
     """Match the requests of :func:`select_requests` that contain a search term."""
     from airflow.models.hitl import HITLDetail
 
-    return match_word_in_detail(HITLDetail, word) | match_word_in_task(word)
+    return match_word_in_detail(HITLDetail, word) | match_word_in_task(word, filters)
 
 
 def match_word_in_detail(detail: Any, word: str) -> ColumnElement[bool]:
@@ -212,19 +224,46 @@ def match_word_in_detail(detail: Any, word: str) -> ColumnElement[bool]:
     )
 
 
-def match_word_in_origin(table: Any, word: str) -> ColumnElement[bool]:
-    """Match the rows of a model that have a search term in their Dag's ID or name, or in their run's ID."""
+def match_word_in_origin(table: Any, word: str, filters: RequestFilters) -> ColumnElement[bool]:
+    """Match the rows of a model that have a search term in what a list says of their Dag and their run."""
     named_dags = select(DagModel.dag_id).where(match_substring(DagModel._dag_display_property_value, word))
     return or_(
-        match_substring(table.dag_id, word), table.dag_id.in_(named_dags), match_substring(table.run_id, word)
+        match_substring(table.dag_id, word),
+        table.dag_id.in_(named_dags),
+        match_substring(table.run_id, word),
+        _match_word_in_run(table, word, filters.usernames_by_word.get(word, ())),
     )
 
 
-def match_word_in_task(word: str) -> ColumnElement[bool]:
+def _match_word_in_run(table: Any, word: str, usernames: Sequence[str]) -> ColumnElement[bool]:
+    """Match the rows of a model by their run's partition or requester, who may have changed their name."""
+    run = aliased(DagRun)
+    conditions = [match_substring(column, word) for column in list_searched_run_columns(run)]
+    if usernames:
+        entry = aliased(Log)
+        triggers = select(entry.id).where(
+            entry.dag_id == run.dag_id,
+            entry.task_id.is_(None),
+            entry.run_id == run.run_id,
+            entry.event == Event.RUN_TRIGGERED,
+            entry.owner.in_(usernames),
+            entry.owner_display_name == run.triggering_user_name,
+        )
+        conditions += [run.triggering_user_name.in_(usernames), triggers.correlate_except(entry).exists()]
+    runs = select(run.id).where(run.dag_id == table.dag_id, run.run_id == table.run_id, or_(*conditions))
+    return runs.correlate_except(run).exists()
+
+
+def list_searched_run_columns(run: Any) -> list[Any]:
+    """Return the columns of ``dag_run``, or of an alias, that a list shows in addition to the IDs."""
+    return [run.triggering_user_name, *([run.partition_key] if HAS_PARTITIONS else [])]
+
+
+def match_word_in_task(word: str, filters: RequestFilters) -> ColumnElement[bool]:
     """Match the task instances that have a search term in their origin, the result under review or a vote."""
     spellings = list_spellings(word)
     return or_(
-        match_word_in_origin(TI, word),
+        match_word_in_origin(TI, word, filters),
         match_substring(TI._rendered_map_index, word),
         *(match_json_substring(select_pending_result(), text) for text in spellings),
         *(match_substring(_select_state_field("result", "table", "sums"), text) for text in spellings[1:]),

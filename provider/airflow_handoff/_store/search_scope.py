@@ -20,6 +20,7 @@ from sqlalchemy import Text, cast, func, or_, select
 from airflow_handoff._store import airflow_answers, history, tries
 from airflow_handoff._store.inbox import (
     RequestFilters,
+    list_searched_run_columns,
     list_spellings,
     select_pending_result,
     select_requests,
@@ -42,7 +43,9 @@ def narrow_search(filters: RequestFilters) -> RequestFilters:
     until = filters.until or datetime.now(UTC)
     if get_dialect() != "postgresql" or (filters.since and until - filters.since < _MIN_PERIOD):
         return filters
+    # An amount and a user's full name also match what is stored differently.
     words = [word for word in filters.words if list_spellings(word) == [word]]
+    words = [word for word in words if not filters.usernames_by_word.get(word)]
     fragments = sorted(filter(None, map(_find_plain_fragment, words)), key=len, reverse=True)
     for fragment in fragments[:_MAX_SCANS]:
         if (runs := _find_runs(filters, fragment)) is not None:
@@ -82,7 +85,8 @@ def _list_scans(filters: RequestFilters, fragment: str) -> list[AnySelect]:
     named_dags = select(DagModel.dag_id).where(_match_any(fragment, DagModel._dag_display_property_value))
     in_ids = select(DagRun.dag_id, DagRun.run_id).where(
         *replace(filters, task_id="").build_conditions(DagRun),
-        _match_any(fragment, DagRun.dag_id, DagRun.run_id) | DagRun.dag_id.in_(named_dags),
+        _match_any(fragment, DagRun.dag_id, DagRun.run_id, *list_searched_run_columns(DagRun))
+        | DagRun.dag_id.in_(named_dags),
     )
     answered = select_requests(filters, TI.dag_id, TI.run_id).where(HITLDetail.responded_at.is_not(None))
     in_results = answered.where(TI.next_method.is_not(None), _match_any(fragment, select_pending_result()))

@@ -138,7 +138,7 @@ class Notification:
     @property
     def byline(self) -> str:
         """The origin and the requester."""
-        request = f"requested by {self.format_name(self.started_by)}"
+        request = f"requested by {self.format_name(text.rephrase_run_trigger(self.started_by))}"
         return f"{self.origin} · {request}" if self.origin else capitalize_first(request)
 
     @property
@@ -461,7 +461,7 @@ class _NotificationBuilder:
         self._at_deadline = self._description.describe_timeout()
         self._note = context.get("handoff_note")
         self._names = plugin_calls.fetch_display_names(self._ti, self._list_logins(name))
-        origin = Origin(
+        self._origin = Origin(
             self._ti.dag_id,
             self._ti.run_id,
             comms.get_map_index(self._ti),
@@ -470,8 +470,15 @@ class _NotificationBuilder:
             partition_key=getattr(self._dag_run, "partition_key", None),
             run_type=run_type,
             logical_date=getattr(self._dag_run, "logical_date", None),
+            is_name_shared=plugin_calls.has_shared_name(self._ti, user=None),
         )
-        self._origin = origin.describe(MESSAGE_FORMATS)
+
+    def _describe_origin(self, person: Respondent | None) -> str:
+        """Describe the origin, without betraying a Dag of the same name that *person* may not read."""
+        origin = self._origin
+        if origin.is_name_shared and person:
+            origin = origin._replace(is_name_shared=plugin_calls.has_shared_name(self._ti, person))
+        return origin.describe(MESSAGE_FORMATS)
 
     def _list_logins(self, requester: str | None) -> list[str]:
         """Return the users whom a message can mention."""
@@ -573,7 +580,7 @@ class _NotificationBuilder:
             logical_date=self._logical_date,
             partition_key=getattr(self._dag_run, "partition_key", None) or "",
             omission=omission,
-            origin=self._origin,
+            origin=self._describe_origin(person),
             names=self._names,
         )
 

@@ -20,6 +20,7 @@ class Origin(NamedTuple):
 
     :param dag_name: The display name of its Dag.
     :param item_name: Its rendered map index.
+    :param is_name_shared: Whether the reader could take the Dag's name for that of another Dag.
     """
 
     dag_id: str
@@ -31,11 +32,12 @@ class Origin(NamedTuple):
     partition_key: str | None = None
     run_type: str | None = None
     logical_date: datetime | None = None
+    is_name_shared: bool = False
 
     def describe(self, formats: Formats) -> str:
         """Return a line such as ``Monthly payments · Jan 1, 2027 · item 3``."""
-        has_own_name = self.dag_name not in (None, "", self.dag_id)
-        parts = [self.dag_name if has_own_name else humanize_id(self.dag_id), self.partition_key]
+        name = format_dag_name(self.dag_id, self.dag_name)
+        parts = [f"{name} ({self.dag_id})" if self.is_name_shared else name, self.partition_key]
         if self.logical_date and self.run_type in ("scheduled", "backfill"):
             parts.append(_format_schedule(self.logical_date, formats))
         if not _GENERATED_RUN_ID.match(self.run_id):
@@ -45,6 +47,11 @@ class Origin(NamedTuple):
         if self.iteration:
             parts.append(f"iteration {self.iteration}")
         return " · ".join(filter(None, parts))
+
+
+def format_dag_name(dag_id: str, display_name: str | None) -> str:
+    """Return a Dag's display name, or else its ID in words."""
+    return display_name if display_name and display_name != dag_id else humanize_id(dag_id)
 
 
 def _format_schedule(timestamp: datetime, formats: Formats) -> str:

@@ -106,8 +106,24 @@ def humanize_id(identifier: str) -> str:
     return humanize_name(re.sub(r"_+|(?<!\d)[-.]|[-.](?!\d)", "_", identifier))
 
 
+def describe_requester(name: str | None, run_type: str | None) -> str:
+    """Name the user or event that triggered a Dag run, for a reader who does not know Airflow."""
+    return rephrase_run_trigger(describe_run_trigger(name, run_type))
+
+
+def rephrase_run_trigger(trigger: str) -> str:
+    """Replace Airflow's terms in a result of :func:`describe_run_trigger`."""
+    plain_triggers = {
+        "a backfill": "the schedule",
+        "another run": "another process",
+        "an asset": "a data update",
+        "somebody without a name": "an unknown user",
+    }
+    return plain_triggers.get(trigger, trigger)
+
+
 def describe_run_trigger(name: str | None, run_type: str | None) -> str:
-    """Describe the user or event that triggered a Dag run."""
+    """Describe the user or event that triggered a Dag run. Webhooks and templates rely on these values."""
     if name:
         return name
     description_by_run_type = {

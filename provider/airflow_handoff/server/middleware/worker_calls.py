@@ -30,7 +30,7 @@ from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange, replay_body, transform_response
 from airflow_handoff.server.middleware.fallback import FAILURE_MESSAGE
 from airflow_handoff.server.presentation import stages
-from airflow_handoff.server.services import object_reads, request_files, unused_uploads
+from airflow_handoff.server.services import object_reads, request_files, shared_names, unused_uploads
 from airflow_handoff.server.services.audit import recording
 from airflow_handoff.server.services.request import is_handled_by_handoff
 from airflow_handoff.server.services.tasks import (
@@ -107,6 +107,9 @@ _CALLS_WITH_ARGUMENT: dict[str, Callable[[RequestRecord, str], Any]] = {
         [name, account.email] for name, account in accounts.find_accounts(decode_json(argument)).items()
     ],
     Call.DISPLAY_NAMES: lambda _, argument: DisplayNames().list_pairs(decode_json(argument)),
+    Call.SHARED_NAME: lambda record, argument: {
+        "shared": shared_names.has_shared_name(record, decode_json(argument))
+    },
     Call.ROLE_MEMBERS: lambda _, argument: [
         {"id": account.id, "name": account.username}
         for account in accounts.list_role_members(decode_json(argument))

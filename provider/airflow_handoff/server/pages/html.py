@@ -23,7 +23,6 @@ from airflow_handoff.hitl.presentation.text import humanize_id
 from airflow_handoff.hitl.presentation.text_changes import mark_changes
 from airflow_handoff.server.pages.localization import (
     format_deadline,
-    format_origin,
     format_recent_time,
     read_browser_formats,
 )
@@ -53,7 +52,6 @@ def _get_jinja_environment() -> jinja2.Environment:
         recent=format_recent_time,
         due=format_deadline,
         datetime=format_datetime,
-        origin=format_origin,
         in_words=humanize_id,
         number=_format_count,
         markdown=render_markdown,

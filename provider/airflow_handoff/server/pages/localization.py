@@ -12,11 +12,9 @@ from babel.dates import format_date, format_time
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
 
-from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff._utils.text import format_time_distance
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.temporal import format_day
-from airflow_handoff.hitl.presentation.origin import Origin
 from airflow_handoff.server.errors import ApiError
 
 #: Set by the pages' script. Without JavaScript, times are in UTC.
@@ -101,24 +99,3 @@ def format_deadline(timestamp: datetime, formats: Formats, now: datetime | None 
     if days_left < 7:
         return f"{format_date(day, 'EEEE', locale='en')}, {time_of_day}"
     return f"{format_day(day, Formats(locale))}, {time_of_day}"
-
-
-def format_origin(
-    source: RequestRecord | TaskKey, formats: Formats, *, names_item: bool = True, dag_name: str | None = None
-) -> str:
-    """State where a request comes from. Of a deleted one, only the key is known.
-
-    :param names_item: Whether the reader may see the rendered map index, which can be data.
-    :param dag_name: The recorded display name of a deleted request's Dag.
-    """
-    iteration = source.iteration if isinstance(source.iteration, int) else None
-    origin = Origin(source.dag_id, source.run_id, source.map_index, iteration, dag_name)
-    if isinstance(source, RequestRecord):
-        origin = origin._replace(
-            dag_name=source.dag_display_name,
-            item_name=source.rendered_map_index if names_item else None,
-            partition_key=source.partition_key,
-            run_type=source.run_type,
-            logical_date=source.logical_date or source.run_after,
-        )
-    return origin.describe(formats)

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from airflow_handoff._store import requesters
 from airflow_handoff.hitl.presentation.status import Ending
-from airflow_handoff.hitl.presentation.text import describe_run_trigger
+from airflow_handoff.hitl.presentation.text import describe_requester
 from airflow_handoff.server.services.audit.outcomes import Outcome
 from airflow_handoff.server.services.lists import approval_keys
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
@@ -26,7 +26,7 @@ def read_requester_names(requests: Sequence[StoredRequest]) -> list[str]:
     names = []
     for record in records:
         username = accounts.get(record.ti_id, {}).get("username", record.started_by)
-        names.append(describe_run_trigger(username, record.run_type))
+        names.append(describe_requester(username, record.run_type))
     return names
 
 

@@ -32,8 +32,8 @@ from airflow_handoff.hitl.question import APPROVE, COMMENT, REJECT
 from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
-from airflow_handoff.server.pages.localization import format_origin
 from airflow_handoff.server.pages.notices import Notice
+from airflow_handoff.server.pages.origins import build_origin, format_origins
 from airflow_handoff.server.presentation import receipt, stages
 from airflow_handoff.server.services.answers.answer import AnswerService, NotSavedYet
 from airflow_handoff.server.services.answers.saving import AcceptedAnswer
@@ -280,6 +280,10 @@ async def answer_selected_requests(
     }
     batch_results = await service.submit_batch(list(ready_answers.values()))
     accepted_answers = dict(zip(ready_answers, batch_results, strict=True))
+    other_requests = {
+        key: request for key, request in permitted_requests.items() if not accepted_answers.get(key)
+    }
+    names = await run_in_threadpool(_name_requests, other_requests, user, formats)
 
     async def answer_request(checkbox_value: str) -> AnswerResult:
         if accepted_answer := accepted_answers.get(checkbox_value):
@@ -291,8 +295,7 @@ async def answer_selected_requests(
             if not may_answer[task_key.dag_id]:
                 raise ApiError(403, "You do not have permission to answer this request.")
             request, _ = requests.get(checkbox_value, (None, None))
-            subject = request.record.row.subject if request and request.record.row else ""
-            name = f"{subject} ({format_origin(request.record if request else task_key, formats)})"
+            name = names.get(checkbox_value) or build_origin(task_key).describe(formats)
             if request and (review_reason := review_reasons[checkbox_value]):
                 return _build_skipped_result(name, review_reason, build_url(request))
             async with semaphore:
@@ -309,6 +312,16 @@ async def answer_selected_requests(
 
     results = await asyncio.gather(*map(answer_request, checkbox_values))
     return dict(zip(checkbox_values, results, strict=True))
+
+
+def _name_requests(requests: Mapping[str, StoredRequest], user: BaseUser, formats: Formats) -> dict[str, str]:
+    """Return the subject and the origin of each request. Blocks on the database."""
+    origins = format_origins([build_origin(request.record) for request in requests.values()], user, formats)
+    return {
+        key: f"{request.record.row.subject} ({origin})"
+        for (key, request), origin in zip(requests.items(), origins, strict=True)
+        if request.record.row
+    }
 
 
 def _explain_failure(

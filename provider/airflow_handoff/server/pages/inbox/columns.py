@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.temporal import format_datetime
 from airflow_handoff.hitl.presentation.text import humanize_id
-from airflow_handoff.server.pages.localization import format_origin
+from airflow_handoff.server.pages.origins import build_origin, format_origins
+
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
 
 
 class Columns(NamedTuple):
@@ -32,11 +35,10 @@ def choose_columns(rows: Sequence[Mapping[str, Any]], view: str) -> Columns:
     )
 
 
-def describe_origins(rows: Sequence[Mapping[str, Any]], formats: Formats) -> list[str]:
+def describe_origins(rows: Sequence[Mapping[str, Any]], user: BaseUser, formats: Formats) -> list[str]:
     """Return the origin of each row. Rows that look alike also get what differs between them."""
-    origins = [
-        format_origin(row["record"] or row["task_key"], formats, dag_name=row.get("dag_name")) for row in rows
-    ]
+    sources = [build_origin(row["record"] or row["task_key"], row.get("dag_name")) for row in rows]
+    origins = format_origins(sources, user, formats)
     lookalikes = defaultdict[tuple[str, str], list[int]](list)
     for index, row in enumerate(rows):
         lookalikes[row["subject"], origins[index]].append(index)

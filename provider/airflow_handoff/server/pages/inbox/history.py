@@ -18,7 +18,7 @@ from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.presentation.checklist import capitalize_you
 from airflow_handoff.hitl.presentation.status import Ending, Status, describe_ending
-from airflow_handoff.hitl.presentation.text import describe_run_trigger, humanize_id, reveal_invisible
+from airflow_handoff.hitl.presentation.text import describe_requester, humanize_id, reveal_invisible
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import users
 from airflow_handoff.server.pages.html import (
@@ -31,6 +31,7 @@ from airflow_handoff.server.pages.html import (
 from airflow_handoff.server.pages.inbox.list_query import ListQuery
 from airflow_handoff.server.pages.inbox.previews import describe_table
 from airflow_handoff.server.pages.localization import read_browser_formats
+from airflow_handoff.server.pages.origins import build_origin, format_origins
 from airflow_handoff.server.pages.task_facts import describe_task_result, read_requester_names
 from airflow_handoff.server.presentation.timeline import (
     build_record_timeline,
@@ -130,12 +131,14 @@ def render_record_page(request: Request, task_key: TaskKey, user: BaseUser) -> R
     names = DisplayNames(user)
     formats = read_browser_formats(request)
     files = FileReader()
+    dag_name = read_extras(recorded_requests[0].question).dag_name if recorded_requests else None
+    (origin,) = format_origins([build_origin(current_record or task_key, dag_name)], user, formats)
     return render_page(
         request,
         "record.html",
         **users.build_header_context(user),
         task_key=task_key,
-        source=current_record or task_key,
+        origin=origin,
         names=names,
         sections=[
             _summarize_request(ClosedRequest(recorded, recorded.entries[-1].logged_at), {}, names)
@@ -162,7 +165,7 @@ def _summarize_request(
     recorded = closed.recorded
     requester_name = ""
     if requester := recorded.requester:
-        requester_name = names[describe_run_trigger(requester.username or requester.name, requester.run_type)]
+        requester_name = names[describe_requester(requester.username or requester.name, requester.run_type)]
     outcome = outcomes.get(closed.stored.record.ti_id) if closed.stored else None
     ending = read_closed_ending(recorded, closed.stored, outcome)
     return {

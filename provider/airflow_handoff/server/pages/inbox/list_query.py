@@ -13,7 +13,7 @@ from urllib.parse import urlencode
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
 
-from airflow_handoff._store.inbox import Order, RequestFilters, RequestKey
+from airflow_handoff._store.inbox import Order, RequestFilters, RequestKey, split_search_text
 from airflow_handoff.server.pages import users
 from airflow_handoff.server.pages.localization import parse_date_range
 from airflow_handoff.server.services.lists import inbox
@@ -76,6 +76,7 @@ class ListQuery:
             is_pending=bool(self.pending),
             since=since,
             until=until,
+            usernames_by_word={word: users.search_usernames(word) for word in split_search_text(self.text)},
         )
 
     @property

@@ -138,7 +138,7 @@ def _render_list(request: Request, user: BaseUser, query: ListQuery, **content: 
         orders=ORDERS,
         query=query,
         columns=choose_columns(content["rows"], query.view),
-        origins=describe_origins(content["rows"], read_browser_formats(request)),
+        origins=describe_origins(content["rows"], user, read_browser_formats(request)),
         first=query.offset + 1,
         mark=forms.create_csrf_token(_get_batch_audience(user)),
         **content,

@@ -33,6 +33,7 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms, users
 from airflow_handoff.server.pages.html import build_page_query, render_markdown
 from airflow_handoff.server.pages.notices import Notice, Retry
+from airflow_handoff.server.pages.origins import format_origin
 from airflow_handoff.server.pages.request import (
     asked_again,
     attachments,
@@ -115,6 +116,7 @@ def build_page(
     status = _choose_status(request, description, names)
     page |= {"request": request, "requester": names[requester_name], "status": status}
     page["description"] = description
+    page["origin"] = format_origin(request.record, user, formats)
     page["timeline"], page["withheld"] = timeline.build_timeline(request, formats, logged_in_user)
     page["stages"] = stages.read_earlier_stages(request, user, formats)
     page |= _build_error_feedback(page, user, form_data, error, keeps_input=status.kind == "pending")
