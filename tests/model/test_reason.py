@@ -128,23 +128,23 @@ def test_only_airflows_endpoint_accepts_values_without_a_form(airflow):
     ("arguments", "highlighted", "sentence"),
     [
         ({}, "Approve", "the request expires."),
-        ({"defaults": "Reject"}, "Reject", "“Reject” is chosen automatically."),
+        ({"defaults": "Reject"}, "Approve", "“Reject” is chosen automatically."),
         ({"defaults": "Approve", "params": {"n": Param(type="integer")}}, "Approve", "the request expires."),
         ({"on_timeout": "auto_approve"}, "Approve", "the request is approved automatically."),
-        ({"cls": hitl.HITLOperator, "options": ["Send", "Hold"], "defaults": "Hold"}, "Hold", "“Hold” is"),
+        ({"cls": hitl.HITLOperator, "options": ["Send", "Hold"], "defaults": "Hold"}, "", "“Hold” is"),
         pytest.param(
             {"cls": standard.HITLOperator, "options": ["Send", "Hold"], "defaults": "Hold"},
-            "Hold",
+            "",
             "“Hold” is",
             marks=needs_current_standard_provider,
         ),
     ],
 )
-def test_the_page_shows_the_default_and_what_happens_at_the_deadline(
+def test_the_default_is_named_at_the_deadline_and_never_fills_a_button(
     airflow, arguments, highlighted, sentence
 ):
     shown = page(asking(airflow, response_timeout=HOUR, **arguments))
-    assert re.findall(r'name="option" value="(\w+)"[^>]*class="primary"', shown) == [highlighted]
+    assert re.findall(r'name="option" value="(\w+)"[^>]*class="primary"', shown) == highlighted.split()
     # The deadline of a deferred standard task is only in its trigger.
     knows_deadline = HAS_AWAITING_INPUT or arguments.get("cls") is not standard.HITLOperator
     assert (f"If there is no decision by then, {sentence}" in shown) is knows_deadline

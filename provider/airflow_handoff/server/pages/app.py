@@ -38,7 +38,8 @@ from airflow_handoff.server.pages.inbox import export, history, lists, one_by_on
 from airflow_handoff.server.pages.inbox.list_query import ListQuery, read_position
 from airflow_handoff.server.pages.localization import read_browser_formats
 from airflow_handoff.server.pages.notices import Notice
-from airflow_handoff.server.pages.request import changes, downloads, file_inputs, media, view
+from airflow_handoff.server.pages.request import account, changes, downloads, file_inputs, media, view
+from airflow_handoff.server.pages.request.page import PendingPage, RequestPage, Target
 from airflow_handoff.server.pages.unsent import browser_storage, form_input
 from airflow_handoff.server.presentation import receipt
 from airflow_handoff.server.scope import RETURN_COOKIE, is_link_route
@@ -95,73 +96,80 @@ async def _load_readable_request(task_key: TaskKey, user: BaseUser) -> StoredReq
     return await run_in_threadpool(StoredRequest.load, task_key)
 
 
-def _render_request_page(
+def _build_request_page(
     request: Request,
     stored_request: StoredRequest,
     user: BaseUser,
-    status: int = 200,
-    confirmation: dict[str, Any] | None = None,
-    **content: Any,
-) -> Response:
+    form_data: forms.FormData | None = None,
+    error: ApiError | None = None,
+) -> RequestPage:
+    root = get_base_path(request)
+    query = build_page_query(stored_request.record)
     is_answered = receipt.has_answered(stored_request, user)
     navigation = one_by_one.build_navigation(request, stored_request, is_answered=is_answered)
     position = navigation.position if navigation else None
-    csrf_token = forms.create_csrf_token(f"user:{user.get_id()}")
-    action = join_query(build_page_url(request, stored_request.record), position)
+    target = Target(
+        action=join_query(build_page_url(request, stored_request.record), position),
+        mark=forms.create_csrf_token(f"user:{user.get_id()}"),
+        file_url=f"{root}/file?{query}",
+    )
     formats = read_browser_formats(request)
-    content["file_url"] = f"{get_base_path(request)}/file?{build_page_query(stored_request.record)}"
-    page = view.build_page(
-        stored_request, user, formats, action=action, mark=csrf_token, navigation=navigation, **content
-    )
-    page |= view.build_account_content(page, user)
-    page["is_answered"] = is_answered
-    if page["status"].kind not in ("pending", "approved") and is_offered(stored_request.record, user):
-        page["ask_again_url"] = ask_again.build_url(request, stored_request)
-    if confirmation:
-        is_own = confirmation.get("back") in ("", build_page_url(request, stored_request.record))
-        page |= _place_confirmation(page, confirmation, is_own=is_own)
-        if is_own and stored_request.status is RequestStatus.NOT_ASKED:  # After "Ask again".
-            page["refresh"] = True
-        if is_answered and is_own:
-            page["follow"] = progress.build_follow_links(request, confirmation, read_position(request))
-    page["history_url"] = history.find_history_url(request)
-    page["inbox_url"] = f"{get_base_path(request)}/inbox"
-    if "form" in page and not page["read_only"]:
-        page["poll_url"] = changes.build_poll_url(request, stored_request)
-        is_awaited = page["disabled"].is_awaited and not receipt.has_latest_answer(stored_request, user)
+    page = view.build_page(stored_request, user, formats, target, form_data=form_data, error=error)
+    account.add_account_content(page, user)
+    page.navigation = navigation
+    page.is_answered = is_answered
+    if page.status.kind not in ("pending", "approved") and is_offered(stored_request.record, user):
+        page.ask_again_url = ask_again.build_url(request, stored_request)
+    page.history_url = history.find_history_url(request)
+    page.inbox_url = f"{root}/inbox"
+    if isinstance(page, PendingPage) and not page.read_only:
+        page.poll_url = changes.build_poll_url(request, stored_request)
+        is_awaited = page.disabled.is_awaited and not receipt.has_latest_answer(stored_request, user)
         if is_awaited and _is_opened_by_user(request):
-            page["is_taken"] = Reviewer(user).reserve_request(stored_request)
-            leave_url = f"{get_base_path(request)}/leave?{build_page_query(stored_request.record)}"
-            page["inbox_url"] = leave_url
+            page.is_taken = Reviewer(user).reserve_request(stored_request)
+            page.inbox_url = f"{root}/leave?{query}"
             if navigation:
-                page["navigation"] = navigation._replace(back=join_query(leave_url, position))
-    return render_page(
-        request,
-        view.choose_template(page),
-        page.get("http_status", status),
-        page=page,
-        **users.build_header_context(user),
-    )
+                page.navigation = navigation._replace(back=join_query(page.inbox_url, position))
+    return page
 
 
-def _place_confirmation(
-    page: dict[str, Any], confirmation: dict[str, Any], *, is_own: bool
-) -> dict[str, Any]:
-    """Return the parts of a page that confirm the user's previous step.
+def _render_request_page(request: Request, page: RequestPage, user: BaseUser) -> Response:
+    header = users.build_header_context(user)
+    return render_page(request, page.template, page.http_status, page=page, **header)
+
+
+def _show_request(
+    request: Request, record: records.RequestRecord, user: BaseUser, confirmation: dict[str, Any] | None
+) -> Response:
+    page = _build_request_page(request, StoredRequest.from_record(record), user)
+    if confirmation:
+        page.has_run_changed = forms.is_lookalike(record, confirmation)
+        is_own = confirmation.get("back") in ("", build_page_url(request, record))
+        _place_confirmation(page, confirmation, is_own=is_own)
+        if is_own and page.request.status is RequestStatus.NOT_ASKED:  # After "Ask again".
+            page.refresh = True
+        if is_own and page.is_answered:
+            page.follow = progress.build_follow_links(request, confirmation, read_position(request))
+    return _render_request_page(request, page, user)
+
+
+def _place_confirmation(page: RequestPage, confirmation: dict[str, Any], *, is_own: bool) -> None:
+    """Confirm the user's previous step.
 
     :param is_own: Whether that step concerned the request of this page.
     """
     notice = Notice.from_confirmation(confirmation)
-    content: dict[str, Any] = {"sent_key": confirmation.get("forget")}
+    page.sent_key = confirmation.get("forget", "")
     if not is_own:
-        return content | {"previous": notice}
-    if page.get("notice"):  # The task has already refused the answer.
-        return content
-    if not confirmation.get("run"):
-        return {"notice": notice}
-    if own := page.get("receipt"):
-        return content | {"receipt": own._replace(id="notice", title=f"{receipt.SAVED} {own.title}")}
-    return content | {"previous": notice._replace(text="", link=None)}
+        page.previous = notice
+    elif page.notice:  # The task has already refused the answer.
+        return
+    elif not confirmation.get("run"):
+        page.notice = notice
+    elif page.receipt:
+        page.receipt = page.receipt._replace(id="notice", title=f"{receipt.SAVED} {page.receipt.title}")
+    else:
+        page.previous = notice._replace(text="", link=None)
 
 
 def _is_opened_by_user(request: Request) -> bool:
@@ -176,17 +184,7 @@ async def answer_page(request: Request, task_key: TaskKeyParam, user: User, sent
     if record is None:
         return await run_in_threadpool(history.render_record_page, request, task_key, user)
     await _require_read_access(task_key, user)
-    stored_request = await run_in_threadpool(StoredRequest.from_record, record)
-    notice = forms.read_notice(sent, user)
-    has_run_changed = forms.is_lookalike(record, notice)
-    return await run_in_threadpool(
-        _render_request_page,
-        request,
-        stored_request,
-        user,
-        confirmation=notice,
-        has_run_changed=has_run_changed,
-    )
+    return await run_in_threadpool(_show_request, request, record, user, forms.read_notice(sent, user))
 
 
 @router.get("/leave")
@@ -240,9 +238,7 @@ async def send_withdrawal(request: Request, task_key: TaskKeyParam, user: User, 
         )
     except ApiError as error:
         stored_request = await _load_readable_request(task_key, user)
-        return await run_in_threadpool(
-            _render_request_page, request, stored_request, user, error.status, error=error
-        )
+        return await run_in_threadpool(_render_with_input, request, stored_request, user, None, error)
     notice = forms.build_notice_query(user, "Request withdrawn.")
     return RedirectResponse(f"{build_page_url(request, stored_request.record)}&{notice}", 303)
 
@@ -287,15 +283,11 @@ async def submit_reassignment(request: Request, task_key: TaskKeyParam, user: Us
             form_data.get("note", ""),
         )
     except ApiError as error:
-        return await run_in_threadpool(
-            _render_request_page,
-            request,
-            stored_request,
-            user,
-            error.status,
-            error=ApiError(409, error.detail),
-            reassignment=dict(form_data),
-        )
+        conflict = ApiError(409, error.detail)
+        page = await run_in_threadpool(_build_request_page, request, stored_request, user, error=conflict)
+        page.http_status = error.status
+        page.reassignment = dict(form_data)
+        return await run_in_threadpool(_render_request_page, request, page, user)
     is_verified = await run_in_threadpool(can_verify_user, receiver)
     caveat = ""
     if not is_verified:
@@ -367,12 +359,12 @@ def _render_with_input(
     request: Request,
     stored_request: StoredRequest,
     user: BaseUser,
-    form_data: forms.FormData,
+    form_data: forms.FormData | None,
     error: ApiError | None = None,
 ) -> Response:
     """Show the page again, with the user's input."""
-    status = error.status if error else 200
-    return _render_request_page(request, stored_request, user, status, form_data=form_data, error=error)
+    page = _build_request_page(request, stored_request, user, form_data, error)
+    return _render_request_page(request, page, user)
 
 
 @router.get("/to/{packed}")

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from fastapi import Request, Response
 
 from airflow_handoff.exceptions import describe_import_error
@@ -22,10 +20,30 @@ _ERROR_TITLES = {
 }
 
 
-def render_message(request: Request, status: int, text: str, **content: Any) -> Response:
-    """Render the error page."""
+def render_message(
+    request: Request,
+    status: int,
+    text: str,
+    *,
+    by_link: bool = False,
+    current: str | None = None,
+    unsent: UnsentInput | None = None,
+) -> Response:
+    """Render the error page.
+
+    :param current: The page of the request that can be answered now.
+    """
     title = _ERROR_TITLES.get(status, "Something went wrong")
-    return render_page(request, "message.html", status, title=title, text=text, **content)
+    return render_page(
+        request,
+        "message.html",
+        status,
+        title=title,
+        text=text,
+        by_link=by_link,
+        current=current,
+        unsent=unsent,
+    )
 
 
 def recover_input(request: Request, stored_request: StoredRequest | None = None) -> UnsentInput:

@@ -26,7 +26,6 @@ from airflow_handoff.server.pages.localization import (
     format_recent_time,
     read_browser_formats,
 )
-from airflow_handoff.server.pages.notices import choose_notice
 from airflow_handoff.server.scope import is_link_route
 
 #: Nothing from other hosts, no inline scripts, and no frames outside of Airflow.
@@ -40,13 +39,15 @@ CONTENT_SECURITY_POLICY = (
 @jinja2.pass_context
 def _format_count(context: jinja2.runtime.Context, count: int) -> str:
     """Format a count like the page's amounts. Templates must import macros that use this with context."""
-    return format_count(count, context.get("page", {}).get("formats") or context["formats"])
+    return format_count(count, getattr(context["page"], "formats", context["formats"]))
 
 
 @functools.cache
 def _get_jinja_environment() -> jinja2.Environment:
     loader = jinja2.PackageLoader("airflow_handoff.server.pages")
-    environment = jinja2.Environment(loader=loader, autoescape=True, trim_blocks=True, lstrip_blocks=True)
+    environment = jinja2.Environment(
+        loader=loader, autoescape=True, undefined=jinja2.StrictUndefined, trim_blocks=True, lstrip_blocks=True
+    )
     environment.filters.update(
         relative=format_time_distance,
         recent=format_recent_time,
@@ -56,7 +57,7 @@ def _get_jinja_environment() -> jinja2.Environment:
         number=_format_count,
         markdown=render_markdown,
     )
-    environment.globals.update(choose_notice=choose_notice)
+    environment.globals.update(page=None, by_link=False, who="", display_name="", layout="")
     environment.tests.update(web_address=is_web_address)
     return environment
 

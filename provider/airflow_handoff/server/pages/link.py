@@ -12,7 +12,6 @@ import math
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from typing import Any
 
 from fastapi import Request, Response
 from fastapi.routing import APIRouter
@@ -33,6 +32,7 @@ from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.html import build_page_url, get_base_path, render_page
 from airflow_handoff.server.pages.localization import read_browser_formats
 from airflow_handoff.server.pages.request import downloads, file_inputs, media, view
+from airflow_handoff.server.pages.request.page import OutcomePage, Page, Target
 from airflow_handoff.server.pages.unsent import browser_storage, form_input
 from airflow_handoff.server.presentation import receipt
 from airflow_handoff.server.scope import HIDDEN_QUERY_KEY
@@ -317,67 +317,67 @@ def _render_link_page(
     form_data: forms.FormData | None = None,
     error: ApiError | None = None,
 ) -> Response:
-    status = error.status if error else 200
     if link.has_ended(stored_request):
+        outcome_page = _build_outcome_page(request, stored_request, link, form_data, error)
         if link.is_expired and form_data is None:
-            status = 410
-        return _render_outcome_page(request, stored_request, link, status, form_data=form_data, error=error)
+            outcome_page.http_status = 410
+        return _render(request, outcome_page, link)
     file_token = _get_link_keys().sign_file_token(link.token)
+    target = _build_target(request, link)._replace(
+        file_url=f"{get_base_path(request)}/link/file?token={file_token}",
+        multipart_action=f"{get_base_path(request)}/link?files={file_token}",
+    )
     page = view.build_page(
         stored_request,
         link.user,
         read_browser_formats(request),
+        target,
         allowed_options=link.get_allowed_options(stored_request),
-        action=f"{get_base_path(request)}/link",
-        mark=forms.create_csrf_token(f"link:{link.digest}"),
-        token=link.token,
-        file_url=f"{get_base_path(request)}/link/file?token={file_token}",
-        multipart_action=f"{get_base_path(request)}/link?files={file_token}",
         form_data=form_data,
         error=error,
     )
-    status = page.get("http_status", status)
-    return render_page(
-        request, view.choose_template(page), status, page=page, by_link=True, **_name_user(link)
-    )
+    return _render(request, page, link)
 
 
-def _name_user(link: VerifiedLink) -> dict[str, Any]:
-    return {"who": link.claim.user.name, "display_name": DisplayNames()[link.claim.user.name]}
+def _build_target(request: Request, link: VerifiedLink) -> Target:
+    mark = forms.create_csrf_token(f"link:{link.digest}")
+    return Target(f"{get_base_path(request)}/link", mark, token=link.token)
 
 
-def _render_outcome_page(
-    request: Request, stored_request: StoredRequest, link: VerifiedLink, status: int, **content: Any
-) -> Response:
-    """Show what has become of a request, without its content."""
-    page = view.build_outcome_page(
-        stored_request,
-        link.user,
-        action=f"{get_base_path(request)}/link",
-        mark=forms.create_csrf_token(f"link:{link.digest}"),
-        token=link.token,
-        url=build_page_url(request, stored_request.record),
-        **content,
-    )
-    if "sent_key" in content:  # The notice is the receipt.
-        page["receipt"] = None
+def _render(request: Request, page: Page, link: VerifiedLink) -> Response:
+    name = link.claim.user.name
+    header = {"who": name, "display_name": DisplayNames()[name], "by_link": True}
+    return render_page(request, page.template, page.http_status, page=page, **header)
+
+
+def _build_outcome_page(
+    request: Request,
+    stored_request: StoredRequest,
+    link: VerifiedLink,
+    form_data: forms.FormData | None = None,
+    error: ApiError | None = None,
+) -> OutcomePage:
+    """Describe what has become of a request, without its content."""
+    target = _build_target(request, link)
+    page = view.build_outcome_page(stored_request, link.user, target, form_data=form_data, error=error)
+    page.url = build_page_url(request, stored_request.record)
     if stored_request.status is RequestStatus.OVER:
-        page["current"] = find_pending_page_url(request, stored_request.record)
+        page.current = find_pending_page_url(request, stored_request.record)
     state = stored_request.copy_with_vote_counted().state
-    page["title"] = "This request is closed"
-    if page["status"].kind == "checking" or stored_request.is_being_revised:
-        page["title"] = "This request has been answered"
-    elif page["status"].kind == "pending":
-        page["title"] = "This link has expired" if link.is_expired else "This link has been used"
-    if state and page["status"].kind == "pending":
+    page.title = "This request is closed"
+    if page.status.kind == "checking" or stored_request.is_being_revised:
+        page.title = "This request has been answered"
+    elif page.status.kind == "pending":
+        page.title = "This link has expired" if link.is_expired else "This link has been used"
+    if state and page.status.kind == "pending":
         user = to_respondent(link.user, state.question.assigned_users)
         vote = state.find_vote(user)
         is_valid = not link.is_expired and stored_request.copy_with_vote_counted().digest == link.claim.digest
         if is_valid and vote is not None:
-            page["may_request_changes"] = state.offers_final_rejection and vote.approved
-            page["may_reject"] = vote.approved or (state.offers_final_rejection and not vote.final)
-            page["round_actions"] = describe_actions(state)
-    return render_page(request, "outcome.html", status, page=page, by_link=True, **_name_user(link))
+            page.may_request_changes = state.offers_final_rejection and vote.approved
+            page.may_reject = vote.approved or (state.offers_final_rejection and not vote.final)
+            page.round_actions = describe_actions(state)
+    return page
 
 
 @router.post("/link")
@@ -408,7 +408,7 @@ async def _process_form(
     if (files or not is_answer) and await run_in_threadpool(link.has_ended, stored_request):
         ended_error = ApiError(410, _ENDED_MESSAGE)
         return await run_in_threadpool(
-            _render_outcome_page, request, stored_request, link, 410, form_data=form_data, error=ended_error
+            _render_link_page, request, stored_request, link, form_data, ended_error
         )
     form_data, refusal = await file_inputs.store_files(link.user, stored_request.task_key, form_data, files)
     if refusal:
@@ -458,6 +458,8 @@ def _render_confirmation(
     current_request = stored_request
     if record is not None:
         current_request = StoredRequest.from_record_ignoring_errors(record)
-    notice = receipt.confirm_answer(stored_request, answer, read_browser_formats(request))
-    sent_key = browser_storage.build_storage_key(stored_request.record, link.user)
-    return _render_outcome_page(request, current_request, link, 200, notice=notice, sent_key=sent_key)
+    page = _build_outcome_page(request, current_request, link)
+    page.notice = receipt.confirm_answer(stored_request, answer, read_browser_formats(request))
+    page.receipt = None
+    page.sent_key = browser_storage.build_storage_key(stored_request.record, link.user)
+    return _render(request, page, link)

@@ -68,6 +68,29 @@ _HISTORY_DAYS = 30
 _VERSION_HEADER = "Handoff-List-Version"
 #: Deadlines within this time are highlighted.
 _URGENCY_WINDOW = timedelta(days=1)
+#: The variables of ``list.html`` and the keys of its rows that only some lists have.
+_LIST_DEFAULTS: dict[str, Any] = dict.fromkeys(
+    (
+        *("notice", "unsent", "retry", "sent_key", "remainder", "follow", "invalid", "gaps", "capped"),
+        *("is_auditor", "list_version", "is_after_batch", "selected", "chosen_option"),
+    )
+)
+_ROW_DEFAULTS: dict[str, Any] = dict.fromkeys(
+    (
+        *(
+            "key",
+            "asked_at",
+            "asked_again",
+            "table",
+            "preview",
+            "result",
+            "uncounted",
+            "warnings",
+            "deadline",
+        ),
+        *("urgent", "needs_review", "body", "comment_note", "rejection_note"),
+    )
+)
 
 
 @router.get("/")
@@ -128,7 +151,8 @@ def _render_list(request: Request, user: BaseUser, query: ListQuery, **content: 
         if request.headers.get(_VERSION_HEADER) == content["list_version"]:
             return Response(status_code=204)
         content |= _build_inbox_content(request, user, query, page, descriptions, obstacles, names)
-    status = 400 if content.get("invalid") else 200
+    content = _LIST_DEFAULTS | content | {"rows": [_ROW_DEFAULTS | row for row in content["rows"]]}
+    status = 400 if content["invalid"] else 200
     return render_page(
         request,
         "list.html",

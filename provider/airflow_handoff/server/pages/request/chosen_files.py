@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from typing import Any
 
 from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.request_uploads import list_result_uploads
@@ -11,40 +10,34 @@ from airflow_handoff.hitl.uploads import RUN_KEY, Upload, find_uploads, list_wit
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages.request import attachments
 from airflow_handoff.server.pages.request.controls import FileControl
+from airflow_handoff.server.pages.request.page import PendingPage
 from airflow_handoff.server.services.answers import own_uploads
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users.identity import AnyUser
 
 
-def build_content(page: dict[str, Any], user: AnyUser, error: ApiError | None) -> dict[str, Any]:
+def add_files(page: PendingPage, user: AnyUser, error: ApiError | None) -> None:
     """Show the files in the user's form in place of those that they replace, and what keeps them unread."""
-    request: StoredRequest = page["request"]
-    controls = [control for control in page["form"].walk() if isinstance(control, FileControl)]
+    request = page.request
+    controls = [control for control in page.form.walk() if isinstance(control, FileControl)]
     held = [control.upload for control in controls if control.upload]
     in_result = list_result_uploads(request.state.result if request.state else None)
     originals = find_uploads([control.original for control in controls])
     dropped = set(originals).difference(held, in_result)
-    previews = [preview for preview in page["attachments"] if preview.file not in dropped]
+    previews = [preview for preview in page.attachments if preview.file not in dropped]
     unsent: list[Upload] = [upload for upload in dict.fromkeys(held) if upload not in originals]
     if unsent:  # The form can name any file.
         own = own_uploads.read_openable_uploads(request, user)
         unsent = [upload for upload in unsent if upload in own]
     for preview in attachments.build_previews(request.record, unsent, error):
-        previews.append(
-            preview._replace(position=len(page["attachments"]) + preview.position, is_unsent=True)
-        )
+        previews.append(preview._replace(position=len(page.attachments) + preview.position, is_unsent=True))
     # A user can replace the lost file of a field, so that one does not disable the buttons.
     replaceable = [*find_uploads(get_default_values(request.question.form)), *unsent]
     needed = [preview for preview in previews if preview.is_unavailable or preview.file not in replaceable]
+    page.attachments = previews
     options = request.question.options
-    return {
-        "attachments": previews,
-        "placed_files": attachments.place_files(
-            previews, has_table=bool(request.state and request.state.table)
-        ),
-        "file_problem": attachments.find_file_problem(needed, options, lacks_rows=page["lacks_rows"]),
-        "withheld_files": _list_withheld_fields(request),
-    }
+    page.file_problem = attachments.find_file_problem(needed, options, lacks_rows=page.lacks_rows)
+    page.withheld_files = _list_withheld_fields(request)
 
 
 def _list_withheld_fields(request: StoredRequest) -> list[str]:

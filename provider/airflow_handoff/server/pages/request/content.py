@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
 from airflow_handoff._schema import entries
@@ -13,7 +14,7 @@ from airflow_handoff.hitl.fields.containers import ListType, Record
 from airflow_handoff.hitl.fields.rendering import Layout
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.presentation import result
-from airflow_handoff.hitl.presentation.field_changes import BEFORE_FILE_NAME, format_difference
+from airflow_handoff.hitl.presentation.field_changes import BEFORE_FILE_NAME, FieldChange, format_difference
 from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
 from airflow_handoff.hitl.presentation.prose import Prose
 from airflow_handoff.hitl.presentation.status import Status
@@ -43,6 +44,40 @@ class RequestFiles(NamedTuple):
     patch: Patch | None = None
 
 
+class Comparison(NamedTuple):
+    """How a result differs from its ``before``."""
+
+    changes: Sequence[FieldChange]
+    omission: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Content:
+    """The parts of a request, apart from a table under review.
+
+    :param body: The description, as HTML.
+    :param released: The parts of the result that the form lacks, as HTML.
+    :param submitted: The values of an answered form, as HTML.
+    :param is_current: Whether no correction can have outdated the description.
+    :param repeats_inputs: Whether a text is shown beside its input.
+    :param too_long: The fields that are too large to correct.
+    :param calculated: The calculated cells of each editable list, by field and label.
+    :param recalculated: Whether a correction changes other values.
+    """
+
+    body: str = ""
+    released: str = ""
+    submitted: str = ""
+    comparison: Comparison | None = None
+    is_current: bool = False
+    truncated: bool = False
+    has_lone_text: bool = False
+    repeats_inputs: bool = False
+    too_long: Collection[str] = ()
+    calculated: Mapping[str, Mapping[str, Sequence[str]]] = field(default_factory=dict)
+    recalculated: bool = False
+
+
 def read_request_files(request: StoredRequest) -> RequestFiles:
     """Return the files of a pending request from its state, and those of a closed one from the audit log."""
     state = request.state
@@ -61,15 +96,13 @@ def read_request_files(request: StoredRequest) -> RequestFiles:
     )
 
 
-def build_content(
-    request: StoredRequest, status: Status, formats: Formats, *, has_table: bool
-) -> dict[str, Any]:
+def build_content(request: StoredRequest, status: Status, formats: Formats, *, has_table: bool) -> Content:
     """Return the HTML of each part, apart from a table under review."""
     state = request.state
     row = request.record.row
     form = request.question.form
     if row is None:
-        return {}
+        return Content()
     is_pending = status.kind == "pending"
     values = dict(get_default_values(form))
     if status.kind != "closed":
@@ -80,20 +113,22 @@ def build_content(
     listed_values = {
         name: value for name, value in values.items() if not (has_table and name in PATCH_FIELDS)
     }
-    page: dict[str, Any] = {"submitted": ""}
+    submitted = ""
     if not is_pending:
         masked_values = request.build_masker()(listed_values)
-        page["submitted"] = render_markdown(
+        submitted = render_markdown(
             display.format_as_markdown(form, masked_values, formats, layout=Layout.PAGE)
         )
     if state is not None and state.result is not None:
         shown_result = state.result
         if not is_pending and values != get_default_values(form):
             shown_result = shown_result.model_copy(update={"is_outdated": True})
-        return page | _build_result_content(state, shown_result, formats, is_pending=is_pending)
+        return replace(
+            _build_result_content(state, shown_result, formats, is_pending=is_pending), submitted=submitted
+        )
     if snapshot_content := _build_snapshot_content(request, formats):
         return snapshot_content
-    return page | _build_body_content(request, row.body, is_pending=is_pending)
+    return replace(_build_body_content(request, row.body, is_pending=is_pending), submitted=submitted)
 
 
 def list_secret_fields(request: StoredRequest) -> list[str]:
@@ -105,7 +140,7 @@ def list_secret_fields(request: StoredRequest) -> list[str]:
 
 def _build_result_content(
     state: RequestState, shown_result: ShownResult, formats: Formats, *, is_pending: bool
-) -> dict[str, Any]:
+) -> Content:
     calculated_columns = {}
     oversized_fields = set()
     if is_pending:
@@ -116,19 +151,19 @@ def _build_result_content(
         *(key for key in shown_result.edited if to_field_name(key) in calculated_columns),
     )
     keys_in_form = tuple(key for key in keys_in_form if to_field_name(key) not in oversized_fields)
-    return {
-        **_build_comparison(shown_result, formats),
-        "has_lone_text": result.has_lone_text(shown_result),
-        "repeats_inputs": is_pending and _has_concealed_text(shown_result, state.question.form),
-        "too_long": oversized_fields,
-        "calculated": calculated_columns,
-        "body": render_markdown(result.get_description(state)),
-        "released": render_markdown(
+    return Content(
+        comparison=_build_comparison(shown_result, formats),
+        has_lone_text=result.has_lone_text(shown_result),
+        repeats_inputs=is_pending and _has_concealed_text(shown_result, state.question.form),
+        too_long=oversized_fields,
+        calculated=calculated_columns,
+        body=render_markdown(result.get_description(state)),
+        released=render_markdown(
             result.render_result(shown_result, formats, keys_in_form, layout=Layout.PAGE), limit=None
         ),
-        "recalculated": is_pending and shown_result.is_correctable and '"readOnly"' in shown_result.types,
-        "is_current": True,
-    }
+        recalculated=is_pending and shown_result.is_correctable and '"readOnly"' in shown_result.types,
+        is_current=True,
+    )
 
 
 def _has_concealed_text(shown_result: ShownResult, form: Mapping[str, FormField]) -> bool:
@@ -139,36 +174,36 @@ def _has_concealed_text(shown_result: ShownResult, form: Mapping[str, FormField]
     return any(isinstance(text := form[name].value, str) and Prose(text).has_hidden_chars for name in names)
 
 
-def _build_comparison(shown_result: ShownResult | None, formats: Formats) -> dict[str, Any]:
+def _build_comparison(shown_result: ShownResult | None, formats: Formats) -> Comparison | None:
     comparison = result.read_comparison(shown_result)
     if comparison is None:
-        return {}
+        return None
     changes = [format_difference(difference, formats) for difference in comparison.differences]
-    return {"comparison": {"changes": changes, "omission": comparison.describe_omission()}}
+    return Comparison(changes, comparison.describe_omission())
 
 
-def _build_snapshot_content(request: StoredRequest, formats: Formats) -> dict[str, Any]:
+def _build_snapshot_content(request: StoredRequest, formats: Formats) -> Content | None:
     """Return the content of a finished task's request, if the audit log has all of it."""
     snapshot = _read_outcome_snapshot(request)
     if snapshot is None:
-        return {}
+        return None
     snapshot = snapshots.load_full_snapshot(request.record, snapshot)
     if snapshot.types is None or snapshot.truncated:
-        return {}
+        return None
     submitted = render_markdown(snapshots.render_values_as_markdown(snapshot, formats), limit=None)
     compared_result = None
     if any(file.name == BEFORE_FILE_NAME and not file.uploaded_to for file in snapshot.attachments):
         compared_result = parse_recorded_result(read_outcomes([request]).get(request.record.ti_id))
-    return {
-        "body": render_markdown(snapshots.get_description(snapshot)),
-        "submitted": submitted,
-        "has_lone_text": snapshots.get_lone_text(snapshot) is not None,
-        **_build_comparison(compared_result, formats),
-        "is_current": True,
-    }
+    return Content(
+        body=render_markdown(snapshots.get_description(snapshot)),
+        submitted=submitted,
+        has_lone_text=snapshots.get_lone_text(snapshot) is not None,
+        comparison=_build_comparison(compared_result, formats),
+        is_current=True,
+    )
 
 
-def _build_body_content(request: StoredRequest, row_body: str | None, *, is_pending: bool) -> dict[str, Any]:
+def _build_body_content(request: StoredRequest, row_body: str | None, *, is_pending: bool) -> Content:
     state = request.state
     body = request.question.body or ""
     if state and state.callback:
@@ -177,7 +212,7 @@ def _build_body_content(request: StoredRequest, row_body: str | None, *, is_pend
     is_truncated = len(body) > limit
     if state is None and not is_pending:
         body = result.upgrade_row_body(body)
-    return {"body": render_markdown(body, limit), "truncated": is_truncated}
+    return Content(body=render_markdown(body, limit), truncated=is_truncated)
 
 
 def _format_calculated_columns(
@@ -214,11 +249,13 @@ def _format_calculated_columns(
     return cells_by_field
 
 
-def _shows_rows(field: FormField, rows: list[dict[str, Any]], formats: Formats) -> bool:
+def _shows_rows(form_field: FormField, rows: list[dict[str, Any]], formats: Formats) -> bool:
     """Return whether a field's controls are a table that shows exactly these rows."""
-    is_table = isinstance(Form({field.name: field}, formats).controls[field.name], TableControl)
+    is_table = isinstance(
+        Form({form_field.name: form_field}, formats).controls[form_field.name], TableControl
+    )
     nested_cells = [cell for row in rows for cell in row.values() if isinstance(cell, dict | list)]
-    return is_table and rows == field.value and rendering.fits_control(nested_cells)
+    return is_table and rows == form_field.value and rendering.fits_control(nested_cells)
 
 
 def _read_outcome_snapshot(request: StoredRequest) -> entries.Snapshot | None:

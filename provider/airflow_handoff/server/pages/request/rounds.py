@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.presentation import rounds
 from airflow_handoff.hitl.question import REJECT, drop_comment
@@ -25,19 +26,12 @@ class RoundActions(NamedTuple):
     passed_edits: str = ""
 
 
-def build_content(access: Access, formats: Formats) -> dict[str, RoundActions | RoundChanges | None]:
-    """Return the actions, and the changes since the previous round. Blocks on the database."""
-    state = access.request.state
-    if state is None:
-        return {}
-    rejection = read_starting_entry(access.request.task_key, state)
-    return {
-        "round_actions": _build_actions(state, access),
-        "round_changes": compare_with_previous_round(state, formats, rejection),
-    }
+def read_changes(task_key: TaskKey, state: RequestState, formats: Formats) -> RoundChanges | None:
+    """Return the changes since the previous round. Blocks on the database."""
+    return compare_with_previous_round(state, formats, read_starting_entry(task_key, state))
 
 
-def _build_actions(state: RequestState, access: Access) -> RoundActions:
+def build_actions(state: RequestState, access: Access) -> RoundActions:
     """Return the sentences beside the buttons, and whether the user can still make a rejection final."""
     own_vote = state.find_vote(access.respondent)
     explanation = rounds.describe_actions(state, has_voted=own_vote is not None)

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from airflow_handoff.compat.masking import CHANGED_SUFFIX, MASK
 from airflow_handoff.hitl.fields import Formats
@@ -33,12 +33,35 @@ class EarlierChange(NamedTuple):
     reason: str = ""
 
 
-def describe_pending_corrections(user_input: FormInput, user: Respondent) -> dict[str, Any]:
+class FormCorrection(NamedTuple):
+    """A corrected field.
+
+    :param undoes: The approver whose correction it takes back.
+    """
+
+    by: str | None
+    change: CorrectionText
+    undoes: str | None
+
+
+class PendingCorrections(NamedTuple):
+    """The corrections of a pending request.
+
+    :param marked: The IDs of the form's rows that were corrected.
+    """
+
+    fields: Sequence[FormCorrection] = ()
+    rows: Sequence[ChangeGroup] = ()
+    earlier: Sequence[EarlierChange] = ()
+    marked: Collection[str | None] = ()
+
+
+def describe_pending_corrections(user_input: FormInput, user: Respondent) -> PendingCorrections:
     """Return the corrections for the page. An approver who is asked again sees those of others first."""
     state = user_input.request.state
     formats = user_input.form.formats
     if state is None:
-        return {"corrections": [], "row_changes": [], "marked": set()}
+        return PendingCorrections()
     mask_values = user_input.request.build_masker()
     form_corrections = [
         *authors.list_form_reversals(state, mask_values),
@@ -60,15 +83,15 @@ def describe_pending_corrections(user_input: FormInput, user: Respondent) -> dic
     own_names = {voter.name for voter in voters if voter.is_same_as(user)}
     form_corrections.sort(key=lambda correction: correction.by in own_names)
     groups.sort(key=lambda group: group.step.by in own_names)
-    return {
-        "corrections": [
-            (correction.by, correction.format_change(formats), correction.undoes)
+    return PendingCorrections(
+        [
+            FormCorrection(correction.by, correction.format_change(formats), correction.undoes)
             for correction in form_corrections
         ],
-        "row_changes": groups,
-        "earlier_changes": _describe_earlier_rounds(state, user_input.review, formats),
-        "marked": {user_input.form.find_row_id(correction.path) for correction in form_corrections},
-    }
+        groups,
+        _describe_earlier_rounds(state, user_input.review, formats),
+        {user_input.form.find_row_id(correction.path) for correction in form_corrections},
+    )
 
 
 def _describe_earlier_rounds(

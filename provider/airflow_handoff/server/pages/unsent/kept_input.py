@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from typing import Any
 
 from airflow_handoff.server.pages.notices import Notice
 from airflow_handoff.server.pages.request.controls import Form, normalize_newlines
@@ -102,18 +101,18 @@ class KeptInput:
         return passwords.is_secret_cell(review, key, column, self._is_sensitive)
 
 
-def build_restore_notice(user_input: FormInput) -> dict[str, Any]:
+def build_restore_notice(user_input: FormInput) -> Notice | None:
     """Announce the changes that the browser has kept."""
     lines = [(line, "") for line in user_input.conflicts]
     repeated = user_input.describe_repeated_exclusions()
     if not (user_input.has_edits or user_input.comment or user_input.selected_options is not None):
         if not lines and not user_input.lost_texts:
-            return {"notice": Notice("warning", repeated)} if repeated else {}
+            return Notice("warning", repeated) if repeated else None
         title = "Your unsent changes were not restored."
         text = (
             repeated if user_input.is_current else f"The request has changed since you made them. {repeated}"
         )
-        return {"notice": Notice("bad", title, text, lines)}
+        return Notice("bad", title, text, lines)
     text = "They count only after you answer."
     if not user_input.is_current:
         text = f"The request has changed since you made them, so review it again. {repeated} {text}"
@@ -121,4 +120,4 @@ def build_restore_notice(user_input: FormInput) -> dict[str, Any]:
     if lines:
         title = "Your unsent changes were restored, except for these."
     button = ("discard", "Discard them")
-    return {"restored": Notice("warning", title, text, lines, button=button, assumes_unsent=True)}
+    return Notice("warning", title, text, lines, button=button, assumes_unsent=True)
