@@ -80,11 +80,10 @@ class ResultReaders:
             return {()}
         return {path for task_id, path in inputs.references if task_id == self.request.task_id}
 
-    def iter_shared_inputs(self, gets_change: Callable[[KeyPath], bool]) -> Iterator[tuple[Operator, Any]]:
-        """Yield the inputs of the request that work takes without a change, and without following its reader.
+    def list_unserved_work(self, gets_change: Callable[[KeyPath], bool]) -> list[Operator]:
+        """Return the work that neither gets a change, nor follows a task that does.
 
         :param gets_change: Whether a task that reads this part of the result gets the change.
-        :returns: The task, with a :class:`Reference`, a constant or a param.
         """
         served_ids: set[str] = set()
         for task in self._later:
@@ -92,19 +91,38 @@ class ResultReaders:
             paths = self._list_task_paths(task)
             if may_read_anything or is_finding_ignored(task, FINDING) or any(map(gets_change, paths)):
                 served_ids.update((task.task_id, *task.get_flat_relative_ids(upstream=False)))
-        own = self._own_inputs
-        source_ids = {reference.task_id for reference in own.references}
-        for task in self.work:
-            if task.task_id not in served_ids:
-                inputs = self._inputs[task.task_id]
-                yield from (
-                    (task, reference)
-                    for reference in sorted(inputs.references)
-                    if reference.task_id in source_ids
-                )
-                yield from (
-                    (task, constant) for constant in inputs.constants if _is_among(constant, own.constants)
-                )
+        return [task for task in self.work if task.task_id not in served_ids]
+
+    def iter_shared_inputs(self, task: Operator) -> Iterator[Any]:
+        """Yield each :class:`Reference`, constant and param of a task that the request takes too."""
+        inputs = self._read_inputs(task)
+        yield from (
+            reference for reference in sorted(inputs.references) if reference.task_id in self._source_ids
+        )
+        yield from (
+            constant for constant in inputs.constants if _is_among(constant, self._own_inputs.constants)
+        )
+
+    def list_side_tasks(self, task: Operator) -> list[Operator]:
+        """Return the tasks whose whole result a task takes, and which do not follow the request.
+
+        In ``review(amount) >> pay(cents(amount))``, that is ``cents`` for ``pay``.
+        """
+        task_ids = {
+            reference.task_id for reference in self._read_inputs(task).references if not reference.path
+        }
+        task_ids &= task.get_flat_relative_ids(upstream=True)
+        task_ids -= {self.request.task_id, *(later.task_id for later in self._later)}
+        return [self.request.dag.get_task(name) for name in sorted(task_ids)]
+
+    def _read_inputs(self, task: Operator) -> Inputs:
+        if task.task_id not in self._inputs:
+            self._inputs[task.task_id] = read_inputs(task, self.request.dag)
+        return self._inputs[task.task_id]
+
+    @functools.cached_property
+    def _source_ids(self) -> set[str]:
+        return {reference.task_id for reference in self._own_inputs.references}
 
     @functools.cached_property
     def _own_inputs(self) -> Inputs:
@@ -138,9 +156,10 @@ def find_unread_results(request: RequestTask) -> Problems:
 
     The approval fails before it asks, as it does if work takes all of that result from an input. In a run, a
     correction is not accepted if nothing may read its key, or if work takes its old value from an input of
-    the approval. A revision fails the task if work takes the replaced draft. Work means the later tasks,
-    without reports. Whatever Handoff cannot inspect, such as a program, may read every key. Silencing this
-    finding on the approval turns off these rules, and the question about an outdated total.
+    the approval, also after a conversion. A revision fails the task if work takes the replaced draft.
+    Work means the later tasks, without reports. Whatever Handoff cannot inspect, such as a program, may read
+    every key. Silencing this finding on the approval turns off these rules, and the question about an
+    outdated total.
     """
     if not (request.arguments.get("edit") or request.arguments.get("allow_exclude")):
         return

@@ -47,6 +47,7 @@ class ArrivalCheck:
         taker = self.old_inputs.find_taker(
             lambda value: value is not None and old_values.are_equal(value, load_json()),
             lambda path: _is_in_result(path, result),
+            only_direct=True,
         )
         if taker:
             problem = f"{taker} takes the input of {self._task_id}, which lacks any corrections."

@@ -44,16 +44,42 @@ class OldInputs:
         request = tasks.read_running_request(session.context["task"])
         return cls(session, ResultReaders(request)) if request else None
 
-    def find_taker(self, is_old: Callable[[Any], bool], gets_change: Callable[[KeyPath], bool]) -> str | None:
-        """Return the ID of a task that takes an old value.
+    def find_taker(
+        self,
+        is_old: Callable[[Any], bool],
+        gets_change: Callable[[KeyPath], bool],
+        *,
+        only_direct: bool = False,
+    ) -> str | None:
+        """Return the ID of a task that takes an old value, or what other tasks have computed from one.
 
         :param is_old: Whether the JSON value of an input is one.
         :param gets_change: Whether a task that reads this part of the result gets the new one.
         """
-        for task, shared_input in self.readers.iter_shared_inputs(gets_change):
-            if any(map(is_old, self._iter_values(task, shared_input))):
+
+        for task in self.readers.list_unserved_work(gets_change):
+            if any(map(is_old, self._iter_shared_values(task))):
+                return str(task.task_id)
+            if not only_direct and any(
+                self._passes_on(side_task, is_old) for side_task in self.readers.list_side_tasks(task)
+            ):
                 return str(task.task_id)
         return None
+
+    def _passes_on(self, side_task: Operator, is_old: Callable[[Any], bool]) -> bool:
+        """Return whether the result of a task stands for an old value that it, or a task before it, takes."""
+        old_inputs = [
+            value
+            for task in (side_task, *side_task.get_flat_relatives(upstream=True))
+            for value in _select_named_fields(task, self._iter_shared_values(task))
+            if is_old(value)
+        ]
+        results = self._pull(Reference(side_task.task_id)) if old_inputs else []
+        return any(old_values.is_derived(result, value) for result in results for value in old_inputs)
+
+    def _iter_shared_values(self, task: Operator) -> Iterator[Any]:
+        for shared_input in self.readers.iter_shared_inputs(task):
+            yield from self._iter_values(task, shared_input)
 
     def _iter_values(self, task: Operator, shared_input: Any) -> Iterator[Any]:
         request_task = self.readers.request.task
@@ -121,6 +147,16 @@ class OldInputs:
 def explain_to_author(problem: str, remedy: str) -> str:
     """Return the text for the task's log."""
     return f"{problem} {remedy} If this is intended, silence the finding {FINDING!r} with ignore_findings."
+
+
+def _select_named_fields(task: Operator, values: Iterator[Any]) -> Iterator[Any]:
+    """Yield the values, with the fields that the task's functions name in place of each record."""
+    for value in values:
+        if isinstance(value, dict):
+            functions, _ = tasks.summarize_task_code(task)
+            yield from (value[name] for name in value.keys() & functions.names)
+        else:
+            yield value
 
 
 def _is_expanded(task: Operator) -> bool:

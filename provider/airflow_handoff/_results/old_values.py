@@ -28,6 +28,20 @@ def are_equal(value: Any, other: Any) -> bool:
     return _is_contained(value, other) and _is_contained(other, value)
 
 
+def is_derived(result: Any, value: Any) -> bool:
+    """Return whether a task's *result* stands for the *value* that it took, as opposed to being an ID.
+
+    That is so for a fraction, for an amount in cents or the reverse, and for a text that contains the value.
+    """
+    if isinstance(result, float) or are_equal(result, value):
+        return True
+    result_number = read_number(result)
+    number = read_number(value)
+    if result_number is not None and number is not None:
+        return result_number in (number * 100, number / 100)
+    return isinstance(result, str) and isinstance(value, str) and value.strip() in result
+
+
 def _is_contained(value: Any, other: Any) -> bool:
     """Like :func:`are_equal`, but the records of *other* may have further fields."""
     if isinstance(value, dict) and isinstance(other, dict):

@@ -276,6 +276,54 @@ def test_work_can_take_an_input_on_purpose(driver, upstream, take):
     assert driver.answer(request, "Approve", amount=399).state == "success"
 
 
+@task(task_id="side")
+def read_amount(invoice):
+    return invoice["amount"]
+
+
+@task(task_id="side")
+def read_id(invoice):
+    return invoice["id"]
+
+
+def convert_twice(shared):
+    return read_amount(book.override(task_id="first")(shared))
+
+
+@pytest.mark.parametrize(
+    ("upstream", "compute", "computed", "is_lost"),
+    [
+        (420, read_amount, 42000, True),
+        (420, read_amount, 499.8, True),
+        (420, read_amount, "420.00", True),
+        (420, convert_twice, 42000, True),
+        ({"id": 7, "amount": 420}, read_amount, 42000, True),
+        (420, read_id, 4711, False),
+        (420, read_id, "1712345678.1234", False),
+        (420, read_id, {"id": 7, "opened_at": 0.5}, False),
+        ({"id": 42, "amount": 420}, read_id, 42, False),
+        (7, read_amount, 0.5, False),
+    ],
+    ids=[
+        "cents",
+        "tax",
+        "text",
+        "twice",
+        "field",
+        "ticket",
+        "message",
+        "record",
+        "other field",
+        "other input",
+    ],
+)
+def test_old_value_can_reach_work_through_other_tasks(driver, upstream, compute, computed, is_lost):
+    build = take_input_beside_a_reader(INVOICE, lambda shared, result: pay(compute(shared)))
+    request = build_request(driver, build, upstream)
+    driver.supervisor.xcoms["side", -1, "return_value"] = computed
+    assert driver.answer(request, "Approve", amount=399).state == (SUSPENDED if is_lost else "success")
+
+
 @pytest.mark.compat
 def test_nobody_is_asked_if_work_takes_all_of_an_editable_result_from_an_input(driver):
     outcome = driver.start(build_request(driver, take_input_beside_a_reader(INVOICE), INVOICE))
@@ -428,3 +476,12 @@ def test_revision_of_an_operator_continues_otherwise(driver, build, upstream):
 def test_values_tell_a_draft_from_an_id(driver, upstream, state):
     build = take_input_beside_a_reader(DRAFT, revise=lambda context, comment: Question(result=NEW_DRAFT))
     assert request_changes(driver, build_request(driver, build, upstream)).state == state
+
+
+@pytest.mark.parametrize(
+    ("computed", "state"), [("T-1", SUSPENDED), (f"<p>{DRAFT}</p>", "failed")], ids=["ID", "page"]
+)
+def test_replaced_draft_can_reach_work_through_another_task(driver, computed, state):
+    request = build_request(driver, ask_about_draft(lambda draft, approval: pay(read_id(draft))), DRAFT)
+    driver.supervisor.xcoms["side", -1, "return_value"] = computed
+    assert request_changes(driver, request).state == state

@@ -110,7 +110,8 @@ def forecast_consequences(run: OpenRequest, question: QuestionKind) -> dict[str,
     decisions = simulate_decisions(run.graph, run.node, question)
     stopped_ids = {REJECT: plan_rejection(run.graph, run.node.task_id).item_work_ids}
     return {
-        option: run.follow_decision(one, stopped_ids.get(option, ())) for option, one in decisions.items()
+        option: run.follow_decision(decision, stopped_ids.get(option, ()))
+        for option, decision in decisions.items()
     }
 
 

@@ -82,9 +82,9 @@ def _is_yet_to_ask(graph: Graph | None, record: RequestRecord) -> bool:
     return bool(task_ids) and starts.has_unasked_instance(record.dag_id, record.run_id, task_ids)
 
 
-def _rank_outcome(one: RunOutcome) -> tuple[bool, ...]:
+def _rank_outcome(candidate: RunOutcome) -> tuple[bool, ...]:
     """Prefer a user's rejection, which has the comment, and any ending to a pending request."""
-    return one.outcome == "rejected", one.outcome is not None, one.request is not None
+    return candidate.outcome == "rejected", candidate.outcome is not None, candidate.request is not None
 
 
 def _read_graph(version: starts.EffectiveVersion | None) -> Graph | None:
