@@ -124,3 +124,10 @@ def test_timeout_factor_scales_only_timeouts():
     assert (patient.limit, patient.expect.exits_within) == (4 * case.limit, 20)
     assert patient.then.exits_within is None
     assert patient.scale_timeouts(0.25) == case
+
+
+def test_only_the_cases_about_an_omitted_argument_omit_one():
+    """Airflow also sends defaults, so a target can bind its arguments by position."""
+    cases = [case for case in load_cases() if case.task == "arguments"]
+    omitting = {case.name for case in cases if len(case.start["arg_bindings"]) < 3}
+    assert omitting == {"arguments/default", "arguments/missing"}

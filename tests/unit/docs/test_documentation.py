@@ -163,3 +163,17 @@ def test_index_links_to_every_page():
     docs = ROOT / "docs"
     linked = {docs / target for target in re.findall(r"\]\(([^)#]+)\)", (docs / "index.md").read_text())}
     assert [page for page in set(docs.glob("[!_]*/*.md")) - linked if not page.match("sdk-*")] == []
+
+
+@pytest.mark.parametrize(
+    ("page", "terms"),
+    [
+        ("language-sdks/new-language.md", ["`since`", "`sdk_version`", "newest schema"]),
+        ("reference/protocol.md", ["`debug`", "`info`", "`warning`", "`error`", "`critical`"]),
+        ("reference/messages.md", ['| `kind` | `"literal"` |', '| `kind` | `"xcom"` |']),
+    ],
+    ids=["manifest", "log levels", "bindings"],
+)
+def test_the_author_of_an_sdk_finds_each_required_name(page, terms):
+    text = (ROOT / "docs" / page).read_text(encoding="utf-8")
+    assert [term for term in terms if term not in text] == []
