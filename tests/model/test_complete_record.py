@@ -282,4 +282,4 @@ def test_no_url_has_a_subject(airflow, path):
         "Dismiss Kim Larsen?"
         in Page(run, "ada", airflow.call("ada", "GET", location)).text.partition("Timeline")[0]
     )
-    assert not re.search("Answer saved|answered with", run.open("bob", location).text)
+    assert not re.search(r"Answer saved|You approved \d", run.open("bob", location).text)

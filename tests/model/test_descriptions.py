@@ -59,7 +59,7 @@ def test_bulk_answer_leaves_out_a_request_that_another_user_has_rejected(airflow
     assert run.send("bob", "Reject").status_code == 200
     assert "has a rejection" in approve_all(run, "ada")
     detail = run.airflow.call("ada", "GET", f"{run.api}/requests/review").json()
-    assert detail["description"]["text"] == "Waiting for ada and cleo, 0 of 2. bob rejected."
+    assert detail["description"]["text"] == "Waiting for ada and cleo, 0 of 2 approvals. bob rejected."
     page = run.airflow.call("bob", "GET", run.url).text
     assert "You rejected this." in page
     assert "Change your answer" in page
@@ -78,7 +78,7 @@ def test_user_who_was_turned_away_is_asked_once_and_stops_only_the_bulk_answers_
     (email,) = airflow.emails[sent_count:]
     assert (email["To"], email["Subject"].split("]")[0]) == ("cleo@example.org", "[Answer again")
     assert [vote["by"] for vote in run.request()["votes"]] == ["bob", "ada"]
-    assert "1 answered with Approve" in approve_all(run, "cleo")
+    assert "You approved 1 request" in approve_all(run, "cleo")
     assert run.paid == ["Ship it"]
 
 

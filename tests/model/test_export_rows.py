@@ -108,9 +108,9 @@ def test_table_is_exported_and_downloaded_after_the_run_is_deleted(airflow, cli,
         label: html.unescape(url)
         for url, label in re.findall(r'href="([^"]*/files/[^"]*)"[^>]*>([^<]*)', page)
     }
-    assert list(links) == ["Proposed rows (400) as CSV", "Released rows (399) as CSV", "query.sql"]
+    assert list(links) == ["Proposed rows (400) as CSV", "Approved rows (399) as CSV", "query.sql"]
     assert "statement.pdf Cannot be read" in strip_markup(page)
-    content = airflow.call("ada", "GET", links["Released rows (399) as CSV"]).content.decode("utf-8-sig")
+    content = airflow.call("ada", "GET", links["Approved rows (399) as CSV"]).content.decode("utf-8-sig")
     assert [Decimal(row["amount"]) for row in csv.DictReader(io.StringIO(content))] == [
         one.amount for one in paid.invoices
     ]
@@ -152,7 +152,7 @@ def test_rows_are_exported_only_if_they_were_released_and_recorded(airflow, monk
         sheets = export_sheets(run)
         assert ("Released rows" in sheets, read_changes(sheets)) == (False, [])
         assert dict(sheets["About"]).get("Truncated decisions") == (1 if run is cleaned else None)
-    assert "Released rows" not in read_record_page(rejected)
+    assert "Approved rows" not in read_record_page(rejected)
 
 
 def test_file_needs_access_to_a_request_that_lists_it(airflow, cli, tmp_path):

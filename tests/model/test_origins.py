@@ -54,3 +54,30 @@ def test_the_search_finds_the_current_name_of_the_requester(airflow):
         assert count_matches("history") == count_matches("history", since="") == [1, 1, 0]
     finally:
         airflow.restore_users()
+
+
+def test_the_records_of_deleted_dags_are_marked_and_kept_apart(airflow):
+    def ask_in_a_new_dag(subject):
+        assert airflow.call("admin", "DELETE", f"/api/v2/dags/{run.dag_id}").is_success
+        run.deploy(lambda: ApprovalOperator(task_id="ask", subject=subject))
+        assert run.call(
+            "rita", "POST", run.path.removesuffix("/R"), dag_run_id="R", logical_date=None
+        ).is_success
+        run.answer("ask", "Approve")
+
+    def read_record_parts(user):
+        page = airflow.call(user, "GET", f"/handoff/record?dag_id={run.dag_id}&run_id=R&task_id=ask")
+        parts = map(strip_markup, page.text.partition("<main")[2].split("Another process, which was deleted"))
+        return [
+            ({word for word in ("Pay?", "Hire?", "Buy?") if word in part}, "Deleted process" in part)
+            for part in parts
+        ]
+
+    run = start_run(airflow)
+    run.answer("ask", "Approve")
+    ask_in_a_new_dag("Hire?")
+    ask_in_a_new_dag("Buy?")
+    expected = [({"Buy?"}, False), ({"Hire?"}, True), ({"Pay?"}, True)]
+    assert [({row.split()[0]}, "Deleted process" in row) for row in read_list_rows(run)] == expected
+    assert read_record_parts("admin") == expected
+    assert read_record_parts("ada") == expected[:1]

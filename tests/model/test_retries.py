@@ -174,7 +174,7 @@ def test_bulk_answer_sends_only_the_delayed_ones_again_and_reports_all(airflow):
     mark = re.search('name="mark" value="([^"]+)"', page)[1]
     form = {"mark": mark, "option": "Approve", "comment": 'Both "fine"', "request": boxes}
     first = airflow.call("bob", "POST", "/handoff/inbox", data=form)
-    assert ("1 answer is not saved yet" in first.text, "1 answered with Approve" in first.text) == (
+    assert ("1 answer is not saved yet" in first.text, "You approved 1 request" in first.text) == (
         True,
         True,
     )
@@ -182,5 +182,5 @@ def test_bulk_answer_sends_only_the_delayed_ones_again_and_reports_all(airflow):
     busy.advance()
     assert busy.answer("cleo").status_code == 425, "the bulk answer has kept its place"
     done = airflow.call("bob", "GET", send_again(airflow, "bob", second).headers["location"]).text
-    assert ("2 answered with Approve" in done, "Not saved" in done) == (True, False)
+    assert ("You approved 2 requests" in done, "Not saved" in done) == (True, False)
     assert busy.request()["params_input"] == {"comment": 'Both "fine"'}

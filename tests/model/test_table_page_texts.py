@@ -60,7 +60,7 @@ def test_the_summary_the_next_approver_and_the_finished_page_have_one_descriptio
         assert f"{author} excluded 3 rows of Müller GmbH: Bank details Amount 31.50" in text
         assert f"{author} changed Due from Jan 2, 2027 to Feb 15, 2027 in 2 rows Amount 21.00" in text
         assert f"{author} changed N8, Amount: 10.50 → 105.00" in text
-    assert "Released 6 of 9 rows. Amount 157.50" in finished
+    assert "Approved 6 of 9 rows. Amount 157.50" in finished
 
 
 def test_a_name_that_matches_two_suppliers_is_pointed_out(airflow):
@@ -93,7 +93,7 @@ def test_a_table_from_the_inbox_stays_open_with_a_receipt(airflow, monkeypatch):
     assert "You approved 8 of 9 rows. Your part is done. Waiting for Bob" in run.open("ada").text
     assert "You approved" not in run.open("bob").text
     run.send("bob", "Reject")
-    assert "No rows were released" in run.open("ada").text
+    assert "No rows were approved" in run.open("ada").text
 
 
 def test_the_page_after_another_request_says_who_is_next_and_links_back(airflow):
@@ -184,7 +184,7 @@ def test_a_table_without_rows_can_be_approved(airflow, rows):
     run = Review(airflow, rows, row_key="n", allow_exclude=True)
     page = run.open("ada")
     assert "This table has no rows" in page.text
-    assert "Released 0 rows" in page.press("Approve").press("Approve").text
+    assert "Approved 0 rows" in page.press("Approve").press("Approve").text
     assert len(run.paid[0]) == 0
 
 

@@ -303,7 +303,7 @@ def test_every_row_can_be_excluded(airflow):
     assert "No row is released" in summary.text
     summary.press("Approve 0 rows")
     assert released(run) == {}
-    assert "Released 0 of 3 rows" in run.open("ada").text
+    assert "Approved 0 of 3 rows" in run.open("ada").text
     assert "All wrong" in read_record_page(run)
     changes = read_changes(export_sheets(run), "Row", "Change")
     assert set(changes) == {(f"INV-410{number}", "excluded") for number in range(3)}

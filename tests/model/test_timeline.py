@@ -89,8 +89,8 @@ def test_status_names_only_the_missing_group(airflow):
     run = Run(airflow, APPROVAL, assigned_users=None, groups=groups)
     for user in ("ada", "dan"):
         vote(run, user)
-        awaited = re.findall(r"(\w+ \d of \d)\W+Waiting for ([^.]+)", strip_markup(page(run)))
-        assert awaited == [("Legal 0 of 1", "Cleo Example")]
+        awaited = re.findall(r"(\w+ \(\d of \d approvals?\))\W+Waiting for ([^.]+)", strip_markup(page(run)))
+        assert awaited == [("Legal (0 of 1 approval)", "Cleo Example")]
     taken = run.ok("cleo", "POST", f"{run.handoff_path}/approve/ask", approved=True)
     assert taken["progress"].startswith("2 of 2")
     run.advance()

@@ -28,8 +28,8 @@ def test_a_request_keeps_its_age_and_its_reminders_after_a_vote(airflow, cli):
     run.call("rita", "POST", run.path.removesuffix("/R"), dag_run_id="S", logical_date=None)
     run.answer("ask", "Approve")
     _, older, newer = cli("pending", "--dag-id", run.dag_id).output.splitlines()
-    assert re.search("/R/ask .* Reject +Waiting for bob, 1 of 2 +2 hours ago +in 6 hours", older)
-    assert re.search("/S/ask .* Waiting for ada and bob, 0 of 2", newer)
+    assert re.search("/R/ask .* Reject +Waiting for bob, 1 of 2 approvals +2 hours ago +in 6 hours", older)
+    assert re.search("/S/ask .* Waiting for ada and bob, 0 of 2 approvals", newer)
     assert len(open_page(run, f"/handoff/inbox?view=all&dag={run.dag_id}&assignee=Ada+Ex").table()) == 1
     assert "sent a reminder" in open_page(run, build_page_url(run, "ask")).text
     run.answer("ask", "Approve", user="bob")

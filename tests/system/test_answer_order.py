@@ -110,7 +110,7 @@ def test_browser_retries_a_bulk_answer_and_a_corrected_table():
         browser.open(f"{stack.url}/handoff/inbox?text=payment")
         browser.run("document.querySelector('input[name=request]').click()")
         browser.run("document.querySelector('select[name=option]').value = 'Approve'")
-        retry_until_saved(browser, stack, "[data-count]", "retry-bulk", "1 answered with Approve")
+        retry_until_saved(browser, stack, "[data-count]", "retry-bulk", "You approved 1 request")
 
         set_slots(stack, 0)
         assert run.answer("table", "Approve", user="alice").status_code == 200

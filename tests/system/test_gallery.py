@@ -115,7 +115,7 @@ def test_every_page_is_fit_to_be_seen(gallery: dict[str, Any], browser: Browser,
       return boxes.length""")
     look("selected", shown="Review individually")
     press(browser, f"Apply to {number} selected", option="Approve")
-    look("batch", shown="answered with Approve.")
+    look("batch", shown="You approved")
     look("answered", f"{answer}vault", "Approved by")
     look("history", f"{url}/handoff/history", "Open the vault?")
     look("out-of-office", f"{url}/handoff/out-of-office", "Delegate your requests")

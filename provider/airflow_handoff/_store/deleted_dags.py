@@ -59,6 +59,18 @@ def filter_living_entries(entry_ids: Collection[int]) -> set[int]:
     return {entry_id for (entry_id,) in fetch_rows(query)}
 
 
+def filter_entries(entry_ids: Collection[int]) -> set[int]:
+    """Return those entries that are about a deleted Dag. Blocks on the database."""
+    query = select(Log.id).where(Log.id.in_(list(entry_ids)), ~match_living_dags())
+    return {entry_id for (entry_id,) in fetch_rows(query)}
+
+
+def read_deletions(dag_id: str) -> list[datetime]:
+    """Return when users have deleted, or tried to delete, a Dag with this ID, oldest first."""
+    query = select(Log.dttm).where(Log.dag_id == dag_id, Log.event.in_(_DELETION_EVENTS))
+    return sorted(assume_utc(time) for (time,) in fetch_rows(query))
+
+
 def _read_deletion_times() -> dict[str, datetime]:
     """Return when each ID that is in use again was last deleted."""
     older_versions = select(DagVersion.id).where(

@@ -91,3 +91,16 @@ def _is_correction(vote: Vote) -> bool:
 def _get_reopening_notice(state: RequestState) -> str:
     """Return why the task has replaced the result within this round, if it has."""
     return state.result.notice.strip("*") if state.result else ""
+
+
+def has_refused_answer(state: RequestState, user: Respondent) -> bool:
+    """Return whether the task has not accepted the values of a user's last answer in this round."""
+    refusals = [
+        refusal for refusal in state.refused if refusal.respondent and refusal.respondent.is_same_as(user)
+    ]
+    if not refusals or state.find_vote(user) or refusals[-1].reasons == (_get_reopening_notice(state),):
+        return False
+    refused_at = refusals[-1].at
+    own_votes = (vote for vote in state.earlier if vote.respondent and vote.respondent.is_same_as(user))
+    later_events = [state.asked_at if state.round > 1 else None, *(vote.responded_at for vote in own_votes)]
+    return not any(time and refused_at and refused_at < time for time in later_events)

@@ -110,7 +110,7 @@ def test_enter_in_the_inbox_sends_no_bulk_answer(airflow, site, browser, scripts
     browser.run("document.querySelector('[name=option]').value = 'Approve'")
     assert press_enter_everywhere(browser, "form:has(.batch)") == {"checkbox", "select-one", "text"}
     tab.submit(".batch button")
-    assert "1 answered with Approve" in browser.text()
+    assert "You approved 1 request" in browser.text()
 
 
 def test_enter_does_not_withdraw_a_request(airflow, site, browser, scripts):

@@ -66,7 +66,7 @@ def test_two_bulk_changes_do_not_hide_a_tenfold_amount(airflow, running_site, re
             airflow.advance(run.dag_id)
         tab.open()
         check_page("second-approver-finished")
-        assert f"Released {20_000 - len(disputed):,} of 20,000 rows" in browser.text()
+        assert f"Approved {20_000 - len(disputed):,} of 20,000 rows" in browser.text()
 
 
 def test_the_button_bar_never_hides_the_focused_cell_on_a_phone(airflow, running_site):

@@ -284,7 +284,10 @@ def _parse_checklist(status):
     if short := re.search(r"waiting for ([^.\n]*), (\d) of (\d)", status):
         return {"": ((int(short[2]), int(short[3])), short[1])}
     lines = {}
-    pattern = r"(finance|security|approvals) (\d) of (\d):?(.*?)(?=(?:finance|security) \d|\n|$)"
+    pattern = (
+        r"(finance|security|approvals) \(?(\d) of (\d)(?: approvals?\))?:?"
+        r"(.*?)(?=(?:finance|security) \(\d|\n|$)"
+    )
     for label, filled, required, rest in re.findall(pattern, status):
         phrase = re.sub(r"[^.]* approved(?: for \w+)?\.", "", rest).partition(".")[0]
         lines[label.replace("approvals", "")] = ((int(filled), int(required)), phrase)

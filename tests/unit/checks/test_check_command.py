@@ -155,10 +155,13 @@ FINANCE = Group(name="finance", users=["cleo", "dan"])
 EXPLANATIONS = [
     (
         lambda: ask(assigned_users=["ada", "bob"], required_approvals=2, groups=FINANCE),
-        "ask: Finance 0 of 1: cleo or dan. Others 0 of 1: ada, bob, cleo or dan Approve",
+        (
+            "ask: Finance (0 of 1 approval): cleo or dan. "
+            "Others (0 of 1 approval): ada, bob, cleo or dan Approve"
+        ),
     ),
     (lambda: ask(assigned_users="ada", groups=FINANCE), "cleo or dan; ada can also reject"),
-    (lambda: ask(required_approvals="all", groups=FINANCE), "Others 0 of 1: cleo or dan"),
+    (lambda: ask(required_approvals="all", groups=FINANCE), "Others (0 of 1 approval): cleo or dan"),
     (lambda: ask(assigned_users="role:Op", required_approvals=2), "ask: 2 of role:Op Approve"),
     (lambda: ask(assigned_users=["ada", "role:Op"], required_approvals="all"), "all of ada and role:Op"),
     (lambda: ask(assigned_users=["ada", "bob"], required_approvals="{{ 2 }}"), "how many depends on the run"),
@@ -193,7 +196,7 @@ EXPLANATIONS = [
         lambda: ask(
             groups=[Group(name="finance", users="ada")], escalation=EscalationStep(after=HOUR, users="dan")
         ),
-        "Finance 0 of 1: ada; later dan can also reject",
+        "Finance (0 of 1 approval): ada; later dan can also reject",
     ),
     (
         lambda: task.branch(task_id="ask")(lambda: request_input(subject="Pay?"))(),

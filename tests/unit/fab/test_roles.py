@@ -87,7 +87,7 @@ async def our_inbox(api: Api, dag_id: str, task_id: str, user: str) -> int:
     (box,) = (box for box in boxes if task_id in json.loads(b64decode(box + "==", b"-_")))
     sent = await send(api, address, {**form_of(page), "request": box, "option": "Approve"}, user)
     page = await api.call("GET", sent.headers["location"].partition(ROOT_PATH)[2], user=user, cookie=True)
-    return 200 if "1 answered with Approve" in page.text else 403
+    return 200 if "You approved 1 request" in page.text else 403
 
 
 @pytest.mark.parametrize("answer", [airflows_page, our_route, our_page, our_inbox])

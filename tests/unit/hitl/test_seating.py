@@ -192,7 +192,7 @@ def test_an_early_delegate_votes_once_and_leaves_the_quorum_in_reach():
     state, decision = vote(state, "dan")
     assert decision.vote.on_behalf_of.name == "ada"
     assert isinstance(vote(state, "dan", hour=STEP)[1], Refused)
-    assert describe(state, STEP).describe_status().text == "Waiting for ada, 1 of 2"
+    assert describe(state, STEP).describe_status().text == "Waiting for ada, 1 of 2 approvals"
     assert isinstance(vote(state, "ada", hour=STEP)[1], Approved)
     state, _ = vote(state, "ada")
     assert len(state.votes) == 1
@@ -205,15 +205,22 @@ def test_an_early_delegate_votes_once_and_leaves_the_quorum_in_reach():
         (
             {"accounts_payable": ["ada", "bob"], "compliance": ["ada"]},
             "ada",
-            ["Accounts payable 0 of 1: Waiting for bob.", "Compliance 1 of 1: ada approved."],
+            [
+                "Accounts payable (0 of 1 approval): Waiting for bob.",
+                "Compliance (1 of 1 approval): ada approved.",
+            ],
         ),
-        (DEPUTY, "bob", ["Finance 1 of 1: bob approved.", "Cfo 0 of 1: Waiting for dan or cleo."]),
+        (
+            DEPUTY,
+            "bob",
+            ["Finance (1 of 1 approval): bob approved.", "Cfo (0 of 1 approval): Waiting for dan or cleo."],
+        ),
         (
             DEPUTY,
             "cleo",
             [
-                "Finance 1 of 1: cleo approved. bob can also approve.",
-                "Cfo 0 of 1: Waiting for dan. The approval by cleo can count for Cfo instead.",
+                "Finance (1 of 1 approval): cleo approved. bob can also approve.",
+                "Cfo (0 of 1 approval): Waiting for dan. The approval by cleo can count for Cfo instead.",
             ],
         ),
     ],

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import NamedTuple
 
-from airflow_handoff._utils.text import capitalize_first
+from airflow_handoff._utils.text import capitalize_first, format_count_with_noun
 from airflow_handoff.hitl.approvers import join_with_and, list_users_at_level
 from airflow_handoff.hitl.policy import GroupRule, Rules, fill_slots, needed_approvals, unfilled
 from airflow_handoff.hitl.presentation.text import humanize_name
@@ -288,7 +288,11 @@ def _summarize_pool(line: Line, format_name: NameFormatter) -> str:
         return f"Waiting for {names}" if names else "Waiting for an answer"
     if not names:
         names = "another approver" if line.filled else "an answer"
-    return f"Waiting for {names}, {line.filled} of {line.required}"
+    return f"Waiting for {names}, {_count_approvals(line)}"
+
+
+def _count_approvals(line: Line) -> str:
+    return f"{line.filled} of {format_count_with_noun(line.required, 'approval')}"
 
 
 def describe_deciders(rules: Rules, collectives: Collection[Respondent] = ()) -> str:
@@ -342,7 +346,7 @@ def _summarize_groups(
         if not line.required:
             continue
         names = _list_awaited(line, format_name, max_names, collectives)
-        count = f"{_label_line(line)} {line.filled} of {line.required}"
+        count = f"{_label_line(line)} ({_count_approvals(line)})"
         sentences.append(f"{count}: {names}." if names else f"{count}.")
         sentences += _describe_movable_approvals(line, format_name)
     return " ".join(sentences)
@@ -403,7 +407,9 @@ def _describe_line(checklist: Checklist, line: Line, format_name: NameFormatter)
     folded_names = tuple(all_names) if len(all_names) > _MAX_NAMES else ()
     label = _label_line(line) if checklist.has_groups else "Approvals"
     if line.required:
-        label += f" {line.filled} of {line.required}"
+        label += (
+            f" ({_count_approvals(line)})" if checklist.has_groups else f" {line.filled} of {line.required}"
+        )
     return Item("pending" if line.missing else "approved", label, " ".join(sentences), folded_names)
 
 

@@ -36,6 +36,7 @@ from airflow_handoff.server.pages.html import (
 )
 from airflow_handoff.server.pages.inbox import export, history, lists, one_by_one
 from airflow_handoff.server.pages.inbox.list_query import ListQuery, read_position
+from airflow_handoff.server.pages.inbox.record import render_record_page
 from airflow_handoff.server.pages.localization import read_browser_formats
 from airflow_handoff.server.pages.notices import Notice
 from airflow_handoff.server.pages.request import account, changes, downloads, file_inputs, media, view
@@ -182,7 +183,7 @@ async def answer_page(request: Request, task_key: TaskKeyParam, user: User, sent
     """Show a request and its form. *sent* is the signed confirmation of the user's previous action."""
     record = await run_in_threadpool(records.read_request, *task_key)
     if record is None:
-        return await run_in_threadpool(history.render_record_page, request, task_key, user)
+        return await run_in_threadpool(render_record_page, request, task_key, user)
     await _require_read_access(task_key, user)
     return await run_in_threadpool(_show_request, request, record, user, forms.read_notice(sent, user))
 
@@ -207,7 +208,7 @@ async def report_change(task_key: TaskKeyParam, user: User, version: str = "") -
 @router.get("/record")
 def show_record(request: Request, task_key: TaskKeyParam, user: User) -> Response:
     """Show a task instance's requests from the audit log."""
-    return history.render_record_page(request, task_key, user)
+    return render_record_page(request, task_key, user)
 
 
 @router.get("/file")

@@ -177,11 +177,10 @@ def describe_table(
 ) -> TableOutcome | None:
     """Describe the outcome of a table, or the sums that the user has approved while there is none."""
     if status.kind == "rejected":
-        return TableOutcome("No rows were released.")
+        return TableOutcome("No rows were approved.")
     if status.kind != "approved" and not has_receipt:
         return None
     totals = sums.format_sums(rows, sums.sum_released_rows(rows, range(len(rows.index.keys))), formats)
     if status.kind != "approved":
         return TableOutcome("", totals)
-    action = "Released" if request.record.state == "success" else "Approved"
-    return TableOutcome(f"{action} {describe_released_rows(rows.review, rows.patch, formats)}.", totals)
+    return TableOutcome(f"Approved {describe_released_rows(rows.review, rows.patch, formats)}.", totals)

@@ -44,7 +44,7 @@ POOL = Rules(required_approvals=2, required_rejections=2, first=users("ada bob l
         (Rules(first=users("ada bob")), "ada or bob"),
         (PAIR, "ada and bob"),
         (POOL, "2 of ada, bob or lena"),
-        (PAYMENT, "Finance 0 of 2: bob, lena or maria. Security 0 of 1: otto"),
+        (PAYMENT, "Finance (0 of 2 approvals): bob, lena or maria. Security (0 of 1 approval): otto"),
         (
             Rules(first=users("ada bob"), excluded=(Excluded(person=users("bob")[0], reason=""),)),
             "ada",
@@ -75,50 +75,65 @@ def test_role_is_not_taken_for_a_required_user():
             PAYMENT,
             {"bob": "Approve"},
             "maria lena otto",
-            "Finance 1 of 2: you or maria. Security 0 of 1: otto.",
-            ["Finance 1 of 2: bob approved. Waiting for you or maria.", "Security 0 of 1: Waiting for otto."],
+            "Finance (1 of 2 approvals): you or maria. Security (0 of 1 approval): otto.",
+            [
+                "Finance (1 of 2 approvals): bob approved. Waiting for you or maria.",
+                "Security (0 of 1 approval): Waiting for otto.",
+            ],
         ),
         (
             PAYMENT,
             {"bob": "Approve", "lena": "Approve", "maria": "Approve"},
             "otto",
-            "Finance 2 of 2. Security 0 of 1: otto.",
-            ["Finance 2 of 2: bob, you and maria approved.", "Security 0 of 1: Waiting for otto."],
+            "Finance (2 of 2 approvals). Security (0 of 1 approval): otto.",
+            [
+                "Finance (2 of 2 approvals): bob, you and maria approved.",
+                "Security (0 of 1 approval): Waiting for otto.",
+            ],
         ),
         (
             OVERLAPPING,
             {"ada": "Approve"},
             "bob otto",
-            "A 1 of 1. B 0 of 1: otto. The approval by ada can count for B instead.",
+            "A (1 of 1 approval). B (0 of 1 approval): otto. The approval by ada can count for B instead.",
             [
-                "A 1 of 1: ada approved. bob can also approve.",
-                "B 0 of 1: Waiting for otto. The approval by ada can count for B instead.",
+                "A (1 of 1 approval): ada approved. bob can also approve.",
+                "B (0 of 1 approval): Waiting for otto. The approval by ada can count for B instead.",
             ],
         ),
         (
             PAYMENT.model_copy(update={"required_approvals": 4}),
             {"otto": "Approve"},
             "bob maria",
-            "Finance 0 of 2: bob and maria. Security 1 of 1. Others 0 of 1: bob or maria.",
+            (
+                "Finance (0 of 2 approvals): bob and maria. Security (1 of 1 approval). "
+                "Others (0 of 1 approval): bob or maria."
+            ),
             [
-                "Finance 0 of 2: Waiting for bob and maria.",
-                "Security 1 of 1: otto approved.",
-                "Others 0 of 1: Waiting for bob or maria.",
+                "Finance (0 of 2 approvals): Waiting for bob and maria.",
+                "Security (1 of 1 approval): otto approved.",
+                "Others (0 of 1 approval): Waiting for bob or maria.",
             ],
         ),
-        (PAIR, {"ada": "Approve"}, "bob", "Waiting for bob, 1 of 2", ["ada approved.", "Waiting for bob."]),
+        (
+            PAIR,
+            {"ada": "Approve"},
+            "bob",
+            "Waiting for bob, 1 of 2 approvals",
+            ["ada approved.", "Waiting for bob."],
+        ),
         (
             PAIR,
             {},
             "ada bob lena>bob",
-            "Waiting for bob (or you) and ada, 0 of 2",
+            "Waiting for bob (or you) and ada, 0 of 2 approvals",
             ["Waiting for ada.", "Waiting for you or bob."],
         ),
         (
             POOL,
             {"lena": "Reject", "ada": "Approve"},
             "bob",
-            "Waiting for bob, 1 of 2. You rejected.",
+            "Waiting for bob, 1 of 2 approvals. You rejected.",
             ["Approvals 1 of 2: ada approved. Waiting for bob.", "Rejections 1 of 2: You rejected."],
         ),
         (
@@ -128,17 +143,20 @@ def test_role_is_not_taken_for_a_required_user():
             ),
             {"cleo": "Approve"},
             "ada bob dan",
-            "A 1 of 2: ada or bob. B 0 of 1: dan. The approval by cleo can count for B instead.",
+            (
+                "A (1 of 2 approvals): ada or bob. B (0 of 1 approval): dan. "
+                "The approval by cleo can count for B instead."
+            ),
             [
-                "A 1 of 2: cleo approved. Waiting for ada or bob.",
-                "B 0 of 1: Waiting for dan. The approval by cleo can count for B instead.",
+                "A (1 of 2 approvals): cleo approved. Waiting for ada or bob.",
+                "B (0 of 1 approval): Waiting for dan. The approval by cleo can count for B instead.",
             ],
         ),
         (
             Rules(required_approvals=2),
             {"ada": "Approve"},
             "",
-            "Waiting for another approver, 1 of 2",
+            "Waiting for another approver, 1 of 2 approvals",
             ["Approvals 1 of 2: ada approved. Anyone with permission can approve."],
         ),
     ],

@@ -23,11 +23,13 @@ from starlette.concurrency import run_in_threadpool
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import records
 from airflow_handoff._store.records import TaskKey
-from airflow_handoff._utils.text import decode_unpadded_base64
+from airflow_handoff._utils.text import decode_unpadded_base64, format_count_with_noun
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.temporal import format_datetime
 from airflow_handoff.hitl.policy import needed_approvals
+from airflow_handoff.hitl.presentation.rounds import REQUESTED_CHANGES
+from airflow_handoff.hitl.presentation.status import classify_answer, describe_choice
 from airflow_handoff.hitl.question import APPROVE, COMMENT, REJECT
 from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError
@@ -65,6 +67,7 @@ class AnswerResult(NamedTuple):
     :param page_url: The URL of a request that must be reviewed individually, or that a colleague has decided.
     :param is_delayed: Whether the answer must be sent again.
     :param is_vote: Whether the answer is one of several that the request needs.
+    :param requests_changes: Whether the answer asks for a new draft.
     :param lacks_comment: Whether the same answer with a comment would be accepted.
     """
 
@@ -73,11 +76,15 @@ class AnswerResult(NamedTuple):
     page_url: str = ""
     is_delayed: bool = False
     is_vote: bool = False
+    requests_changes: bool = False
     lacks_comment: bool = False
 
 
 class BatchSummary(NamedTuple):
-    """The result of a batch."""
+    """The result of a batch.
+
+    :param votes: How many of the saved answers need those of others. *revisions* ask for a new draft.
+    """
 
     option: str
     saved: int = 0
@@ -85,6 +92,7 @@ class BatchSummary(NamedTuple):
     errors: Sequence[str] = ()
     skipped: Sequence[tuple[str, str]] = ()
     unlisted: int = 0
+    revisions: int = 0
 
     def add_results(self, results: Sequence[AnswerResult]) -> BatchSummary:
         """Count the saved answers, and list the first of the others."""
@@ -106,20 +114,33 @@ class BatchSummary(NamedTuple):
             errors,
             skipped,
             self.unlisted + unlisted,
+            self.revisions + sum(result.requests_changes for result in saved_results),
         )
 
     def build_notice(self) -> Notice:
         """State how many answers were saved, and why the others were not."""
         sentences = []
         if self.votes:
-            sentences.append(f"Others must also answer {self.votes} of them.")
+            part = f"{self.votes} of them" if self.votes < self.saved else "it" if self.saved == 1 else "them"
+            sentences.append(f"Others must also answer {part}.")
         if self.unlisted > 0:
             sentences.append(f"{self.unlisted} more were not answered and are still in the list.")
         lines = [*((text, "") for text in self.errors), *((text, url) for text, url in self.skipped)]
-        if lines:
+        if lines and self.saved:
             sentences.append("Not saved:")
-        title = f"{self.saved} answered with {self.option}."
-        return Notice("warning" if lines else "good", title, " ".join(sentences), lines)
+        return Notice(
+            "warning" if lines else "good", self._describe_saved_answers(), " ".join(sentences), lines
+        )
+
+    def _describe_saved_answers(self) -> str:
+        action = describe_choice([self.option])
+        if classify_answer([self.option]) == "answered":
+            action += " for"
+        counts = {action: self.saved - self.revisions, f"{REQUESTED_CHANGES} to": self.revisions}
+        phrases = [
+            f"{text} {format_count_with_noun(count, 'request')}" for text, count in counts.items() if count
+        ]
+        return f"You {' and '.join(phrases)}." if phrases else "No answer was saved."
 
 
 class SelectedRequest(NamedTuple):
@@ -353,6 +374,9 @@ def _build_saved_result(accepted_answer: AcceptedAnswer, option: str) -> AnswerR
     if state is None or state.policy is None:
         return AnswerResult(is_saved=True, text="")
     needed = state.policy.required_rejections if option == REJECT else needed_approvals(state.policy)
+    result = AnswerResult(
+        is_saved=True, text="", requests_changes=option == REJECT and state.offers_final_rejection
+    )
     if needed <= 1 or not accepted_answer.progress:
-        return AnswerResult(is_saved=True, text="")
-    return AnswerResult(is_saved=True, text=accepted_answer.progress, is_vote=True)
+        return result
+    return result._replace(text=accepted_answer.progress, is_vote=True)

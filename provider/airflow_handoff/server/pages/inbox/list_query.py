@@ -80,6 +80,11 @@ class ListQuery:
         )
 
     @property
+    def is_filtered(self) -> bool:
+        """Whether the user has searched, or has followed a link to some of the requests."""
+        return any(getattr(self, name) for name in (*_SEARCH_FIELDS, "assignee"))
+
+    @property
     def offset(self) -> int:
         """The number of requests before this page."""
         return (self.page - 1) * self.per_page

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import hashlib
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, NamedTuple
 
 from fastapi import Request, Response
 from fastapi.routing import APIRouter
@@ -19,6 +19,7 @@ from airflow_handoff._airflow.permissions import filter_permitted_dags
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.presentation.description import Description
 from airflow_handoff.hitl.presentation.rounds import describe_plain_rejection
+from airflow_handoff.hitl.vote_rounds import has_refused_answer
 from airflow_handoff.server.caller import Client, User
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms, progress, users
@@ -31,12 +32,14 @@ from airflow_handoff.server.pages.html import (
 )
 from airflow_handoff.server.pages.inbox import batch, one_by_one, previews
 from airflow_handoff.server.pages.inbox.columns import choose_columns, describe_origins
-from airflow_handoff.server.pages.inbox.history import iter_history_rows as history_rows
+from airflow_handoff.server.pages.inbox.history import iter_history_rows
 from airflow_handoff.server.pages.inbox.list_query import ORDERS, ListQuery, parse_list_query
+from airflow_handoff.server.pages.inbox.remainders import Remainder, describe_waiting_requests
+from airflow_handoff.server.pages.inbox.rows import Row, Selection
 from airflow_handoff.server.pages.localization import read_browser_formats
 from airflow_handoff.server.pages.notices import Notice, Retry
 from airflow_handoff.server.pages.task_facts import describe_task_result, read_requester_names
-from airflow_handoff.server.pages.unsent.unsent_input import read_unsent_input
+from airflow_handoff.server.pages.unsent.unsent_input import UnsentInput, read_unsent_input
 from airflow_handoff.server.services.answers.validation import find_restriction
 from airflow_handoff.server.services.audit import gaps, history
 from airflow_handoff.server.services.audit.outcomes import read_outcomes
@@ -66,31 +69,42 @@ TITLES: Mapping[inbox.View, str] = {
 _HISTORY_DAYS = 30
 #: A page that polls sends the version that it shows, and gets no content if that is current.
 _VERSION_HEADER = "Handoff-List-Version"
-#: Deadlines within this time are highlighted.
-_URGENCY_WINDOW = timedelta(days=1)
-#: The variables of ``list.html`` and the keys of its rows that only some lists have.
-_LIST_DEFAULTS: dict[str, Any] = dict.fromkeys(
-    (
-        *("notice", "unsent", "retry", "sent_key", "remainder", "follow", "invalid", "gaps", "capped"),
-        *("is_auditor", "list_version", "is_after_batch", "selected", "chosen_option"),
-    )
-)
-_ROW_DEFAULTS: dict[str, Any] = dict.fromkeys(
-    (
-        *(
-            "key",
-            "asked_at",
-            "asked_again",
-            "table",
-            "preview",
-            "result",
-            "uncounted",
-            "warnings",
-            "deadline",
-        ),
-        *("urgent", "needs_review", "body", "comment_note", "rejection_note"),
-    )
-)
+
+
+class _LastStep(NamedTuple):
+    """What a list says about the step that has led to it.
+
+    :param sent_key: Names the unsent input that the browser can now forget.
+    :param batch_option: The answer that was applied to several requests. Those in *selected* still need it.
+    """
+
+    receipt: Notice | None = None
+    remainder: Remainder | None = None
+    sent_key: str | None = None
+    follow: progress.FollowLinks | None = None
+    batch_option: str | None = None
+    selected: Collection[str] = ()
+    unsent: UnsentInput | None = None
+    retry: Retry | None = None
+
+
+class _ListContent(NamedTuple):
+    """One page of a list.
+
+    :param version: Changes with the rows of a list that updates itself.
+    :param options: The answers that a batch can give, most common first.
+    :param gaps: A sentence about the closed requests that are missing.
+    :param exports_all: Whether the user's export also has the answers of other users.
+    :param error: Why the filters were not accepted.
+    """
+
+    rows: Sequence[Row] = ()
+    length: inbox.Count = inbox.Count(0, is_capped=False)
+    version: str = ""
+    options: Sequence[str] = ()
+    gaps: str | None = None
+    exports_all: bool = True
+    error: Notice | None = None
 
 
 @router.get("/")
@@ -105,24 +119,26 @@ def show_inbox(request: Request, user: User, sent: str = "", results: str = "", 
     query = parse_list_query(request.query_params)
     summary = forms.decrypt_value(results, _get_batch_audience(user)) if results else None
     confirmation = forms.read_notice(sent, user)
-    content: dict[str, Any] = {"remainder": one_by_one.read_remainder(rest, user)}
+    step = _LastStep(remainder=one_by_one.read_remainder(rest, user))
     if confirmation:
-        content["notice"] = Notice.from_confirmation(confirmation)
-        content["sent_key"] = confirmation.get("forget")
-        content["follow"] = progress.build_follow_links(request, confirmation, replace(query, page=1))
+        step = step._replace(
+            receipt=Notice.from_confirmation(confirmation),
+            sent_key=confirmation.get("forget"),
+            follow=progress.build_follow_links(request, confirmation, replace(query, page=1)),
+        )
     if summary:
-        content |= _describe_batch(batch.BatchSummary(*summary))
-    return _render_list(request, user, query, **content)
+        step = _describe_batch(batch.BatchSummary(*summary))
+    return _render_list(request, user, query, step)
 
 
-def _describe_batch(summary: batch.BatchSummary) -> dict[str, Any]:
-    return {"notice": summary.build_notice(), "chosen_option": summary.option, "is_after_batch": True}
+def _describe_batch(summary: batch.BatchSummary) -> _LastStep:
+    return _LastStep(receipt=summary.build_notice(), batch_option=summary.option)
 
 
 @router.get("/history")
 def show_history(request: Request, user: User) -> Response:
     """Show the closed requests."""
-    return _render_list(request, user, parse_history_query(request))
+    return _render_list(request, user, parse_history_query(request), _LastStep())
 
 
 def parse_history_query(request: Request) -> ListQuery:
@@ -137,52 +153,71 @@ def parse_history_query(request: Request) -> ListQuery:
     return replace(query, since=parameters.get("since", default_since), until=until)
 
 
-def _render_list(request: Request, user: BaseUser, query: ListQuery, **content: Any) -> Response:
+def _render_list(request: Request, user: BaseUser, query: ListQuery, step: _LastStep) -> Response:
     if query.view == "history" and query.since is None:
         query = parse_history_query(request)
     if query.view == "history":
-        content |= _build_history_content(request, user, query)
+        content = _build_history_content(request, user, query)
     else:
         page = inbox.list_requests(user, query.view, query.filters, query.order, query.per_page, query.offset)
         names = DisplayNames(user)
         obstacles = _find_page_obstacles(page, names)
         descriptions = read_descriptions(page.requests)
-        content["list_version"] = _hash_request_page(page, descriptions, obstacles)
-        if request.headers.get(_VERSION_HEADER) == content["list_version"]:
+        version = _hash_request_page(page, descriptions, obstacles)
+        if request.headers.get(_VERSION_HEADER) == version:
             return Response(status_code=204)
-        content |= _build_inbox_content(request, user, query, page, descriptions, obstacles, names)
-    content = _LIST_DEFAULTS | content | {"rows": [_ROW_DEFAULTS | row for row in content["rows"]]}
-    status = 400 if content["invalid"] else 200
+        content = _build_inbox_content(request, user, query, page, descriptions, obstacles, names)
+        content = content._replace(version=version)
     return render_page(
         request,
         "list.html",
-        status,
+        400 if content.error else 200,
         **users.build_header_context(user),
         titles=TITLES,
         orders=ORDERS,
         query=query,
-        columns=choose_columns(content["rows"], query.view),
-        origins=describe_origins(content["rows"], user, read_browser_formats(request)),
-        first=query.offset + 1,
+        content=content,
+        step=step,
+        notice=content.error or _build_notice(request, user, query, step, content.length),
+        columns=choose_columns(content.rows, query.view),
+        origins=describe_origins(content.rows, user, read_browser_formats(request)),
         mark=forms.create_csrf_token(_get_batch_audience(user)),
-        **content,
     )
 
 
-def _build_history_content(request: Request, user: BaseUser, query: ListQuery) -> dict[str, Any]:
+def _build_notice(
+    request: Request, user: BaseUser, query: ListQuery, step: _LastStep, list_length: inbox.Count
+) -> Notice | None:
+    """Return the receipt for the user's last step, which ends with what is left for them."""
+
+    def build_review_url(**overrides: int) -> str:
+        return f"{get_base_path(request)}/next?{query.encode_position(page=1, review=1, **overrides)}"
+
+    notices = [step.receipt] if step.receipt else []
+    if step.remainder:
+        notices += step.remainder.build_notices(build_review_url)
+    elif step.receipt and not step.retry:
+        if query.view == "mine" and not query.is_filtered:
+            notices.append(describe_waiting_requests(list_length, inbox_url=None))
+        else:
+            count = inbox.count_answerable_requests(user, is_fresh=True)
+            notices.append(describe_waiting_requests(count, f"{get_base_path(request)}/inbox"))
+    return notices[0]._replace(notes=notices[1:]) if notices else None
+
+
+def _build_history_content(request: Request, user: BaseUser, query: ListQuery) -> _ListContent:
     try:
         filters = query.filters
     except ApiError as error:
-        return {"rows": [], "total": 0, "invalid": True, "notice": Notice("bad", error.detail)}
+        return _ListContent(error=Notice("bad", error.detail))
     reader = Reader(user)
     page = history.list_closed_requests(reader, filters, query.order, query.per_page, query.offset)
-    return {
-        "rows": list(history_rows(request, page.requests, DisplayNames(user), query)),
-        "total": page.total,
-        "capped": page.is_capped,
-        "gaps": gaps.describe_history_gaps(reader, filters),
-        "is_auditor": apiserver.may_access(user, "GET", "AUDIT_LOG", None),
-    }
+    return _ListContent(
+        list(iter_history_rows(request, page.requests, reader, query)),
+        inbox.Count(page.total, page.is_capped),
+        gaps=gaps.describe_history_gaps(reader, filters),
+        exports_all=apiserver.may_access(user, "GET", "AUDIT_LOG", None),
+    )
 
 
 def _find_page_obstacles(page: inbox.RequestPage, names: DisplayNames) -> list[list[Hold]]:
@@ -205,6 +240,7 @@ def _hash_request_page(
             description.describe_status().text,
             sorted(description.list_user_names()),
             len(description.replies),
+            len(description.state.refused) if description.state else 0,
             description.describe_uncounted_answers(),
             description.table is not None,
             description.ending and request.record.state,
@@ -222,7 +258,7 @@ def _build_inbox_content(
     descriptions: Sequence[Description],
     obstacles: Sequence[Sequence[Hold]],
     names: DisplayNames,
-) -> dict[str, Any]:
+) -> _ListContent:
     first_position = query.offset + 1
     counted_query = query.count_left(page.list_length)
     is_selectable = query.view != "asked"
@@ -241,24 +277,23 @@ def _build_inbox_content(
         row = _build_row(
             stored_request.copy_with_vote_counted(), description, formats, obstacles[index], names
         )
-        row |= {"url": build_page_url(request, stored_request.record), "requester": names[requesters[index]]}
+        row.url = build_page_url(request, stored_request.record)
+        row.requester = names[requesters[index]]
+        if description.state and description.state.refused and not description.ending:
+            respondent = to_respondent(user, description.question.assigned_users)
+            row.is_refused = has_refused_answer(description.state, respondent)
         if is_selectable:
-            row |= _build_selection_fields(stored_request, description, viewer, formats, names)
-            row["url"] += f"&{counted_query.encode_position(page=first_position + index)}"
+            row.selection = _build_selection(stored_request, description, viewer, formats, names)
+            row.url += f"&{counted_query.encode_position(page=first_position + index)}"
         elif stored_request.record.row and stored_request.record.row.responded_at and description.ending:
             outcome = outcomes.get(stored_request.record.ti_id)
-            row["result"] = describe_task_result(stored_request, outcome, description.ending)
+            row.result = describe_task_result(stored_request, outcome, description.ending)
         rows.append(row)
     option_counts = Counter(
         option for stored_request in page.requests for option in stored_request.question.options
     )
     options = [option for option, _ in option_counts.most_common()]
-    return {
-        "rows": rows,
-        "total": page.list_length.total,
-        "capped": page.list_length.is_capped,
-        "options": options,
-    }
+    return _ListContent(rows, page.list_length, options=options)
 
 
 def _get_batch_audience(user: BaseUser) -> str:
@@ -271,50 +306,48 @@ def _build_row(
     formats: Formats,
     obstacles: Sequence[Hold],
     names: DisplayNames,
-) -> dict[str, Any]:
-    status = description.describe_waiting(names.format_name)
-    state = request.state
-    warnings = list(dict.fromkeys(obstacle.headline for obstacle in obstacles))
-    row = {
-        "record": request.record,
-        "warnings": warnings,
-        "notes": [
+) -> Row:
+    row = Row(
+        request.task_key,
+        request.record,
+        request.question.subject,
+        description.describe_waiting(names.format_name),
+        description.asked_at,
+        key=request.record.ti_id,
+        table=previews.describe_table(description.table, formats),
+        warnings=list(dict.fromkeys(obstacle.headline for obstacle in obstacles)),
+        notes=[
             obstacle.explanation for obstacle in obstacles if obstacle.code in ("no_quorum", "no_assignee")
         ],
-        "subject": request.question.subject,
-        "task_key": request.task_key,
-        "key": request.record.ti_id,
-        "asked_at": description.asked_at,
-        "table": previews.describe_table(description.table, formats),
-        "status": status,
-    }
-    if status.kind != "pending":
+    )
+    if row.status.kind != "pending":
         return row
+    state = request.state
     if state and state.undelivered and state.undelivered.nobody:
-        warnings.append("No one was notified")
-    return row | {
-        "uncounted": description.describe_uncounted_answers(names.format_name),
-        "asked_again": description.describe_earlier_decision(names.format_name, formats.zone),
-        "preview": previews.build_preview(request, formats),
-        "deadline": request.deadline,
-        "urgent": request.deadline is not None and request.deadline - datetime.now(UTC) < _URGENCY_WINDOW,
-    }
+        row.warnings.append("No one was notified")
+    row.uncounted = description.describe_uncounted_answers(names.format_name)
+    row.asked_again = description.describe_earlier_decision(names.format_name, formats.zone)
+    row.preview = previews.build_preview(request, formats)
+    row.deadline = request.deadline
+    return row
 
 
-def _build_selection_fields(
+def _build_selection(
     request: StoredRequest, description: Description, viewer: Viewer, formats: Formats, names: DisplayNames
-) -> dict[str, Any]:
+) -> Selection:
     restriction = find_restriction(request, viewer, names.format_name)
-    reason = description.find_review_reason(to_respondent(viewer.user))
     is_denied = set(restriction.options) >= set(request.question.options)
-    return {
-        "selection": batch.encode_selection(request),
-        "needs_review": reason,
-        "comment_note": "" if reason else batch.describe_comment_rule(request),
-        "rejection_note": "" if reason else describe_plain_rejection(request.state),
-        "body": "" if reason else render_markdown(request.render_body_and_result(formats)),
-        "denied": restriction.reason if is_denied else "",
-    }
+    value = batch.encode_selection(request)
+    denial = restriction.reason if is_denied else ""
+    if reason := description.find_review_reason(to_respondent(viewer.user)):
+        return Selection(value, denial, review_reason=reason)
+    return Selection(
+        value,
+        denial,
+        body=render_markdown(request.render_body_and_result(formats)),
+        comment_note=batch.describe_comment_rule(request),
+        rejection_note=describe_plain_rejection(request.state),
+    )
 
 
 @router.post("/inbox")
@@ -345,9 +378,8 @@ async def answer_many(request: Request, user: User, airflow: Client) -> Response
     unsent = read_unsent_input(form_data) if summary.errors or summary.skipped else None
     selected = {checkbox_value for checkbox_value, result in results.items() if result.lacks_comment}
     if (unsent or selected) and not delayed_values:  # These are too long for the URL of a redirect.
-        return await run_in_threadpool(
-            _render_list, request, user, query, unsent=unsent, selected=selected, **_describe_batch(summary)
-        )
+        step = _describe_batch(summary)._replace(unsent=unsent, selected=selected)
+        return await run_in_threadpool(_render_list, request, user, query, step)
     if not delayed_values:
         return RedirectResponse(f"{url}&results={encrypted_summary}", 303)
     fields = [(name, form_data.get(name, "")) for name in ("mark", "option", "comment")]
@@ -356,8 +388,8 @@ async def answer_many(request: Request, user: User, airflow: Client) -> Response
     if len(delayed_values) > 1:
         title = f"{len(delayed_values)} answers are not saved yet."
     retry = Retry(title, results[delayed_values[0]].text, url, fields)
-    partial_results = _describe_batch(summary) if summary.saved or summary.errors or summary.skipped else {}
-    response = await run_in_threadpool(_render_list, request, user, query, retry=retry, **partial_results)
+    step = _describe_batch(summary) if summary.saved or summary.errors or summary.skipped else _LastStep()
+    response = await run_in_threadpool(_render_list, request, user, query, step._replace(retry=retry))
     response.status_code = 425
     return response
 

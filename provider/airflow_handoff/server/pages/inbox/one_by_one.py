@@ -17,6 +17,7 @@ from airflow_handoff.server.caller import User
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.html import build_page_url, get_base_path, join_query
 from airflow_handoff.server.pages.inbox.list_query import ListQuery, read_position
+from airflow_handoff.server.pages.inbox.remainders import Remainder
 from airflow_handoff.server.services.lists import inbox
 from airflow_handoff.server.services.lists.next_request import RequestQueue
 from airflow_handoff.server.services.request import StoredRequest
@@ -39,19 +40,6 @@ class Navigation(NamedTuple):
     skip: str
     skip_label: str
     left: str
-
-
-class Remainder(NamedTuple):
-    """The requests that a list still has when none can be chosen for the user.
-
-    :param taken: How many of them colleagues have reserved.
-    :param seen: How many of them the user has moved past.
-    :param filled: How many of them do not need the user's approval, because their group has approved.
-    """
-
-    taken: int
-    seen: int
-    filled: int = 0
 
 
 @router.get("/next")

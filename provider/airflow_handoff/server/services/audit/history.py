@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import bisect
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -10,7 +11,7 @@ from typing import NamedTuple
 
 from airflow_handoff._schema.entries import AboutRequest, Unreadable
 from airflow_handoff._schema.keys import Event
-from airflow_handoff._store import attempts, audit_log, history, inbox, records, tries
+from airflow_handoff._store import attempts, audit_log, deleted_dags, history, inbox, records, tries
 from airflow_handoff._store.audit_log import AnyLogEntry
 from airflow_handoff._store.history import Source
 from airflow_handoff._store.records import TaskKey
@@ -221,6 +222,26 @@ def read_recorded_requests(reader: Reader, task_key: TaskKey) -> list[RecordedRe
     if not isinstance(task_key.iteration, int):
         return requests
     return [request for request in requests if request.task_key.iteration in (None, task_key.iteration)]
+
+
+class DagRequests(NamedTuple):
+    """The requests of one of the Dags that have had an ID."""
+
+    requests: list[RecordedRequest]
+    is_deleted: bool
+
+
+def group_by_dag(reader: Reader, requests: Sequence[RecordedRequest]) -> list[DagRequests]:
+    """Divide the result of :func:`read_recorded_requests` by the Dag that asked, latest first."""
+    last_entries = [request.entries[-1] for request in requests]
+    deleted_ids = reader.find_entries_of_deleted_dags(last_entries)
+    deletions = deleted_dags.read_deletions(last_entries[0].dag_id or "") if deleted_ids else []
+    groups: dict[int | None, DagRequests] = {}
+    for request, entry in zip(requests, last_entries, strict=True):
+        is_deleted = entry.id in deleted_ids
+        earlier_deletions = bisect.bisect(deletions, entry.logged_at) if is_deleted else None
+        groups.setdefault(earlier_deletions, DagRequests([], is_deleted)).requests.append(request)
+    return list(groups.values())
 
 
 def _read_closed_keys(

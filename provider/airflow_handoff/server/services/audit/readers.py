@@ -56,6 +56,12 @@ class Reader:
             return set()
         return permissions.filter_audited_deleted_dags(self.user, dag_ids)
 
+    def find_entries_of_deleted_dags(self, log_entries: Collection[AnyLogEntry]) -> set[int]:
+        """Return the IDs of those entries that were read for the user, and are about a deleted Dag."""
+        if not (log_entries and self.may_read_deleted_dags):
+            return set()
+        return deleted_dags.filter_entries([entry.id for entry in log_entries])
+
     def filter_listed_dags(self, dag_ids: set[str]) -> set[str]:
         """Return the Dags whose closed requests the user may read."""
         readable_ids = permissions.filter_permitted_dags(self.user, dag_ids, ("GET", "HITL_DETAIL"))

@@ -30,6 +30,7 @@ from tests.unit.server.pages.inbox.listed_requests import (
 from airflow_handoff._store.audit_log import read_entries
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.policy import Excluded, Rules
+from airflow_handoff.hitl.presentation.status import describe_choice
 from airflow_handoff.hitl.question import FormField, Respondent, Vote
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio]
@@ -119,7 +120,7 @@ async def test_bulk_answer_lists_errors_first(api: Api, dag_id: str) -> None:
     assert "has other options" in refused["choice"]
     assert "has changed" in refused["another"]
     assert "Clear the task" in refused["broken"]
-    assert "2 answered with Approve." in result.text
+    assert "You approved 2 requests." in result.text
     chosen = {}
     for name in boxes.values():
         row = rows.read_task(dag_id, "run", name)[1]
@@ -136,7 +137,7 @@ async def test_bulk_answer_lists_errors_first(api: Api, dag_id: str) -> None:
     other = await api.call(
         "GET", str(result.url.raw_path.decode()).partition(ROOT_PATH)[2], user="bob", cookie=True
     )
-    assert "answered with" not in other.text, "it is told to whoever has answered"
+    assert "You approved" not in other.text, "it is told to whoever has answered"
 
 
 async def test_a_batch_that_fails_as_one_is_answered_one_by_one(
@@ -152,7 +153,7 @@ async def test_a_batch_that_fails_as_one_is_answered_one_by_one(
     monkeypatch.setattr(
         answers, "store_answers", lambda batch, *rest: 1 / 0 if batch[1:] else write(batch, *rest)
     )
-    assert "2 answered with Approve." in (await batch(api, path, page, "Approve", ticked)).text
+    assert "You approved 2 requests." in (await batch(api, path, page, "Approve", ticked)).text
 
 
 async def test_a_batch_excludes_requests_with_forms(api: Api, dag_id: str) -> None:
@@ -180,7 +181,7 @@ async def test_a_batch_excludes_requests_with_forms(api: Api, dag_id: str) -> No
         sent = await batch(api, path, page, option, ticked, comment="")
         found = re.findall(r'<li><a href="([^"]*/answer\?[^"]*)">([^(]+) \([^)]*\) [^<]*</a></li>', sent.text)
         assert {name for _, name in found} == left_out
-        assert f"{taken} answered with {option}" in sent.text
+        assert f"You {describe_choice([option])} {taken} request" in sent.text
         for name in left_out:
             assert rows.read_task(dag_id, "run", name)[1].responded_at is None  # type: ignore[union-attr]
     # After each answer comes the next request of the run.
@@ -206,7 +207,7 @@ async def test_bulk_answer_mentions_a_quorum_only_if_there_is_one(api, dag_id):
     page = await api.call("GET", path, user="alice", cookie=True)
     ticked = re.findall(r'name="request" value="([^"]+)"', page.text)
     sent = await batch(api, path, page, "Approve", ticked, user="alice")
-    assert "2 answered with Approve.</strong> Others must also answer 1" in sent.text
+    assert "You approved 2 requests.</strong> Others must also answer 1" in sent.text
 
 
 async def test_bulk_answer_reports_duplicate_vote(api: Api, dag_id: str) -> None:
@@ -216,7 +217,7 @@ async def test_bulk_answer_reports_duplicate_vote(api: Api, dag_id: str) -> None
     page = await api.call("GET", path, user="alice", cookie=True)
     ticked = re.findall(r'name="request" value="([^"]+)"', page.text)
     sent = await batch(api, path, page, "Approve", ticked, user="alice")
-    assert "1 answered with Approve.</strong> Others must also answer 1" in sent.text
+    assert "You approved 1 request.</strong> Others must also answer it" in sent.text
     rows.count_vote(dag_id, "run", "both")
     again = await batch(api, path, page, "Approve", ticked, user="alice")
     assert re.search(r"both \([^)]*\): You approved; one more is needed\.", again.text)
@@ -304,7 +305,7 @@ async def test_requester_can_track_and_withdraw(api: Api, dag_id: str) -> None:
     assert await subjects(api, dag_id, "alice", view="asked") == []
     listed = await api.call("GET", f"/handoff/inbox?view=asked&dag={dag_id}", user="bob", cookie=True)
     assert re.findall(r'"status \w+">([^<]*)', listed.text) == [
-        *("Waiting for you, 1 of 2", "Waiting for alice", "Approved by alice"),
+        *("Waiting for you, 1 of 2 approvals", "Waiting for alice", "Approved by alice"),
     ]
     path = f"/handoff/answer?{urlencode({'dag_id': dag_id, 'run_id': 'run', 'task_id': 'open'})}"
     for name, ended in (("open", "scheduled" if HAS_AWAITING_INPUT else "failed"), ("voted", "failed")):

@@ -19,6 +19,7 @@ from tests.unit.server.pages.test_busy_inbox import extract_text, open_url
 
 from airflow_handoff._store import records
 from airflow_handoff.hitl.policy import Rules
+from airflow_handoff.hitl.presentation.status import describe_choice
 
 pytestmark = pytest.mark.asyncio
 TWO_GROUPS = require_groups((1, "alice bob"), (1, "admin"))
@@ -103,7 +104,9 @@ async def test_a_bulk_answer_uses_its_comment(api, dag_id, rule, option):
     assert f'value="{option}" selected' in page
     assert "individually" not in page
     assert await subjects(api, dag_id) == names
-    assert f"2 answered with {option}" in (await answer_all(api, option, "Over budget")).text
+    assert (
+        f"You {describe_choice([option])} 2 requests." in (await answer_all(api, option, "Over budget")).text
+    )
     for name in names:
         assert records.read_request(dag_id, "run", name, -1).row.params_input == {"comment": "Over budget"}
 
