@@ -99,7 +99,7 @@ def test_the_next_task_reads_the_file_and_the_record_has_its_hash(airflow, store
 
     run.call("rita", "DELETE", run.path)
     record = run.open("bob", run.url.replace("/answer", "/record")).text
-    assert "Contract.PDF Uploaded by a user, 22 bytes" in record
+    assert "Contract.PDF Uploaded by Ada Example, 22 bytes" in record
     assert f"SHA-256 {value['sha256']}" in record
     assert (run.download("bob", value).content, run.download("admin", unused).status_code) == (PDF, 404)
     (decision,) = airflow.call("admin", "GET", f"/handoff/v1/audit?full=true&dag_id={run.dag_id}").json()[

@@ -15,6 +15,7 @@ from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.presentation.text import humanize_id, reveal_invisible
+from airflow_handoff.hitl.uploads import Upload, find_uploads
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import users
 from airflow_handoff.server.pages.html import (
@@ -168,6 +169,11 @@ def _iter_file_links(
         for upload in recorded.sent_uploads
         if upload not in attachments
     ]
+    uploaders = {  # A later answer can keep the file of an earlier one.
+        upload.sha256: entry.owner
+        for entry in reversed(recorded.filter_entries(entries.Answer))
+        for upload in find_uploads([entry.details.params_input])
+    }
     dag_id, run_id, task_id = (quote(part, safe="") for part in recorded.task_key[:3])
     path = f"v1/dags/{dag_id}/runs/{run_id}/requests/{task_id}/files"
     for label, file, table_field in files:
@@ -175,13 +181,14 @@ def _iter_file_links(
         if table_field:
             query["csv"] = table_field
         url = f"{path}/{file.sha256}?{urlencode(query)}"
-        link = {
+        link: dict[str, Any] = {
             "label": label,
             "file": file,
             "is_table": bool(table_field),
             "url": url,
             "is_unavailable": False,
         }
+        link["uploader"] = uploaders.get(file.sha256) if isinstance(file, Upload) else None
         try:
             if reader.read_file(source, file) is None:
                 link["url"] = None
