@@ -6,6 +6,7 @@ Airflow matches assignees by ID only, so they are resolved before the HITL row i
 from __future__ import annotations
 
 import importlib
+import json
 import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, NamedTuple
@@ -217,7 +218,13 @@ def _read_resolver_variable(name: str) -> Mapping[str, Any]:
     from airflow.sdk import Variable
 
     try:
-        value = Variable.get(name, deserialize_json=True)
+        # With deserialize_json, Airflow reports invalid JSON as a missing Variable.
+        value = json.loads(Variable.get(name))
+    except json.JSONDecodeError as error:
+        problem = (
+            f"Variable {name!r} is not valid JSON in line {error.lineno}, column {error.colno}: {error.msg}."
+        )
+        raise ResolverFailed(AssigneeReference("variable", name), problem) from None
     except Exception as error:
         raise ResolverFailed(
             AssigneeReference("variable", name), f"{type(error).__name__}: {error}"
