@@ -8,8 +8,6 @@ AIRFLOW_CLIENT_KEY = "airflow_handoff.airflow"
 PLANNED_CLEAR_KEY = "airflow_handoff.planned_clear"
 #: Scope key for a signed link's query string, which is removed from the URL.
 HIDDEN_QUERY_KEY = "airflow_handoff.query"
-#: The cookie that holds the page to return to after a login.
-RETURN_COOKIE = "handoff_return"
 
 
 def is_link_route(path: str) -> bool:

@@ -41,9 +41,11 @@ from airflow_handoff.server.pages.localization import read_browser_formats
 from airflow_handoff.server.pages.notices import Notice
 from airflow_handoff.server.pages.request import account, changes, downloads, file_inputs, media, view
 from airflow_handoff.server.pages.request.page import PendingPage, RequestPage, Target
+from airflow_handoff.server.pages.run_ids import restore_plus_signs
 from airflow_handoff.server.pages.unsent import browser_storage, form_input
 from airflow_handoff.server.presentation import receipt
-from airflow_handoff.server.scope import RETURN_COOKIE, is_link_route
+from airflow_handoff.server.return_cookie import delete_return_cookie, set_return_cookie
+from airflow_handoff.server.scope import is_link_route
 from airflow_handoff.server.services import uploads
 from airflow_handoff.server.services.answers import withdrawal
 from airflow_handoff.server.services.answers.answer import AnswerService
@@ -69,6 +71,7 @@ _POLL_HEADER = "Handoff-Poll"
 
 async def _parse_task_key(
     request: Request,
+    _user: User,
     dag_id: Annotated[str, Query(min_length=1, max_length=1000)],
     run_id: Annotated[str, Query(min_length=1, max_length=1000)],
     task_id: Annotated[str, Query(min_length=1, max_length=1000)],
@@ -76,6 +79,8 @@ async def _parse_task_key(
     iteration: LoopIteration = None,
 ) -> TaskKey:
     """Parse the request's task instance. Airflow's buttons identify a loop iteration by its region."""
+    if " " in run_id:
+        run_id = await run_in_threadpool(restore_plus_signs, dag_id, run_id)
     try:
         iteration_or_region = iteration or records.Region.from_mapping(request.query_params)
         return TaskKey(dag_id, run_id, task_id, map_index, iteration_or_region)
@@ -375,7 +380,7 @@ async def go_back(request: Request, packed: str, _user: User) -> Response:
     if path is None:
         raise ApiError(404, "This page does not exist.")
     response = RedirectResponse(f"{get_base_path(request)}{path}", 302)
-    response.delete_cookie(RETURN_COOKIE)
+    delete_return_cookie(response)
     return response
 
 
@@ -407,7 +412,7 @@ def _redirect_to_login(request: Request) -> Response:
     return_url = quote(f"{handoff_url}/to/{encoded_path}", safe="")
     response = RedirectResponse(f"{root.removesuffix(MOUNT_PATH)}/api/v2/auth/login?next={return_url}", 302)
     # Some single sign-on flows ignore ``next`` and end on Airflow's home page.
-    response.set_cookie(RETURN_COOKIE, encoded_path, max_age=600, httponly=True)
+    set_return_cookie(response, encoded_path)
     return response
 
 

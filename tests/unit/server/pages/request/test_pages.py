@@ -6,6 +6,7 @@ import html
 import re
 from collections import Counter
 from datetime import UTC, datetime, timedelta
+from http.cookies import SimpleCookie
 from typing import Any
 from urllib.parse import parse_qs, urlencode, urlsplit
 
@@ -513,3 +514,32 @@ async def test_correction_can_be_approved_while_it_is_being_counted(
     monkeypatch.setattr(telemetry, "count_delayed_answer", lambda _why: rows.count_vote(dag_id, "run", "ask"))
     assert (await send(api, address(dag_id), {**form_of(page), "option": "Approve"})).status_code == 303
     assert answered(dag_id) == ("admin", ["Approve"], {"n": 9})
+
+
+@pytest.mark.asyncio
+@pytest.mark.parametrize("run_id", ["scheduled__2027-01-01T00:00:00+00:00", "a+b", "first quarter"])
+async def test_a_link_that_was_decoded_once_opens_the_request(api: Api, dag_id: str, run_id: str) -> None:
+    """A run ID with a real space stays as it is."""
+    rows.add_run(dag_id, run_id)
+    rows.add_task(dag_id, run_id, "ask", asked=rows.build_question())
+    link = address(dag_id, run_id=run_id).replace("%2B", "+")
+    assert (await api.call("GET", link, cookie=True)).status_code == 200
+
+
+@pytest.mark.asyncio
+@pytest.mark.parametrize(
+    "other_url", ["http://airflow.example/other", "http://airflow.example:81" + ROOT_PATH]
+)
+async def test_each_deployment_has_its_own_return_cookie(
+    api: Api, dag_id: str, monkeypatch: pytest.MonkeyPatch, other_url: str
+) -> None:
+    """A browser sends a cookie to all ports, and that of a deployment without a prefix to all paths."""
+    away = await api.call("GET", address(dag_id), user=None)
+    ((name, cookie),) = SimpleCookie(away.headers["set-cookie"]).items()
+    assert cookie["path"] == ROOT_PATH
+    headers = {"cookie": f"{name}={cookie.value}"}
+    home = await api.call("GET", "/", headers=headers)
+    deletion = SimpleCookie(home.headers["set-cookie"])[name]
+    assert (home.status_code, deletion["path"], deletion["max-age"]) == (302, ROOT_PATH, "0")
+    monkeypatch.setenv("AIRFLOW__API__BASE_URL", other_url)
+    assert (await api.call("GET", "/", headers=headers)).status_code != 302
