@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import functools
 import math
+import operator
 import re
 import unicodedata
 from collections.abc import Iterator
 from decimal import Decimal
+from fractions import Fraction
 from typing import Any, ClassVar, NamedTuple
 
 from airflow_handoff.hitl.fields.base import FieldType, Formats, InvalidInput, Path
@@ -34,6 +36,12 @@ _BOUND_PHRASES = {
     "exclusiveMinimum": "more than",
     "maximum": "at most",
     "exclusiveMaximum": "less than",
+}
+_BOUND_TESTS = {
+    "minimum": operator.ge,
+    "exclusiveMinimum": operator.gt,
+    "maximum": operator.le,
+    "exclusiveMaximum": operator.lt,
 }
 
 
@@ -153,7 +161,16 @@ class Number(FieldType):
         return f"{' and '.join(bounds).capitalize()}."
 
     def describe_input(self, formats: Formats) -> str:
-        """Give the limits instead of an example that they might exclude."""
+        """Give the limits, and an example within them that shows the decimal mark."""
+        description = self._describe_range(formats)
+        if self.max_places == 0 and self.schema.keys() & _BOUND_PHRASES.keys():
+            return description
+        example = next(filter(self._allows_example, self._iter_examples()), None)
+        if example is None:
+            return description
+        return f"{description}, for example {' '.join(self.format_for_input(example, formats).split())}"
+
+    def _describe_range(self, formats: Formats) -> str:
         if {"minimum", "maximum"} <= self.schema.keys():
             low, high = (
                 self.format_for_display(self.schema[name], formats) for name in ("minimum", "maximum")
@@ -161,9 +178,37 @@ class Number(FieldType):
             return f"{self.noun} from {low} to {high}"
         if limits := self.format_hint(formats):
             return f"{self.noun} that is {limits[0].lower()}{limits[1:-1]}"
-        if self.schema.keys() & {"multipleOf", "maxDigits", "maxWholeDigits"} or self.max_places == 1:
-            return self.noun
-        return super().describe_input(formats)
+        return self.noun
+
+    def _iter_examples(self) -> Iterator[Decimal]:
+        """Yield the usual example, and then numbers near the limits."""
+        yield from map(Decimal, (self.example_value, "12.5", "1.5", "0.5"))
+        for bound in self._read_bounds().values():
+            for step in map(Decimal, ("0.5", "0.05", "0.01")):
+                yield from (bound + step, bound - step)
+
+    def _read_bounds(self) -> dict[str, Decimal]:
+        return {
+            keyword: to_decimal(self.schema[keyword])
+            for keyword in _BOUND_PHRASES
+            if _CANONICAL.fullmatch(str(self.schema.get(keyword)))
+        }
+
+    def _allows_example(self, number: Decimal) -> bool:
+        places = count_decimal_places(number)
+        whole_digits = max(number.adjusted() + 1, 0)
+        digit_counts = {
+            "maxDigits": whole_digits + max(places, self.max_places or 0),
+            "maxWholeDigits": whole_digits,
+        }
+        step = self.schema.get("multipleOf")
+        return (
+            whole_digits < 12
+            and all(_BOUND_TESTS[keyword](number, bound) for keyword, bound in self._read_bounds().items())
+            and all(count <= self.schema.get(keyword, count) for keyword, count in digit_counts.items())
+            and places <= (2 if self.max_places is None else self.max_places)
+            and (not step or Fraction(number) % Fraction(str(step)) == 0)
+        )
 
     def normalize(self, value: Any) -> Any:
         """Convert a numeric string, which a field without a schema lets through, to a number."""
