@@ -96,7 +96,8 @@ def test_delegate_gets_one_email_for_all_pending_requests(airflow):
         run.advance()
     (email,) = (email for email in airflow.emails if "dan@" in email["To"])
     assert "Invoice 1" in email["Subject"]
-    assert all(part in email.get_body("plain").get_content() for part in ("3 pending", "/handoff/inbox"))
+    text = email.get_body("plain").get_content()
+    assert all(part in text for part in ("3 pending requests for Away Example.", "/handoff/inbox"))
     assert [run.answer("dan").status_code for run in runs] == [200] * 3
 
 
@@ -131,3 +132,14 @@ def test_a_running_delegation_can_be_extended_and_shortened(airflow):
         assert "Pay?" in airflow.call("dan", "GET", f"/handoff/inbox?dag={run.dag_id}").text, days
     submit(airflow, to="dan", first=day(0), last=day(0))
     assert [one["until"][:10] for one in delegations(run)] == [day(0)]
+
+
+def test_users_have_their_full_names(airflow):
+    airflow.edit_user("bob", first_name="Dan")
+    assert '<option value="Dan Example (dan)">' in airflow.call("ada", "GET", PAGE).text
+    for name in ("ada", "viewer"):
+        error = f"{name.title()} Example {'cannot' if name == 'ada' else 'may not'}"
+        assert error in submit(airflow, to=name, first=day(1), last=day(2)).text
+    assert submit(airflow, to="Dan Example (dan)", first=day(1), last=day(2)).status_code == 303
+    (delegation,) = airflow.call("ada", "GET", "/handoff/v1/delegations").json()["delegations"]
+    assert delegation["to"] == "dan"

@@ -22,6 +22,8 @@ _KEYCLOAK_MODULE_PREFIX = "airflow.providers.keycloak."
 #: Auth managers of managed services that extend FAB under another name.
 _FAB_SUBCLASSES = (".ComposerAuthManager",)
 _AUTH_REMOTE_USER = 3
+#: The end of a display name if FAB has created the account without knowing a last name.
+_NO_LAST_NAME = " -"
 
 
 class AccountNotFound(LookupError):
@@ -44,6 +46,11 @@ class Account(NamedTuple):
     display_name: str = ""
     email: str = ""
 
+    @property
+    def full_name(self) -> str:
+        """The name for pages and messages. Airflow records *display_name*, with FAB's placeholder."""
+        return drop_name_placeholder(self.display_name)
+
     @classmethod
     def from_user(cls, user: Any) -> Account:
         """Describe an auth manager's user. May block on Keycloak."""
@@ -52,6 +59,11 @@ class Account(NamedTuple):
         )
         name = _read_keycloak_profile(user).get("name") or get_display_name()
         return cls(str(user.get_id()), str(user.get_name()), str(name).strip(), get_trusted_email(user))
+
+
+def drop_name_placeholder(display_name: str) -> str:
+    """Remove the dash that FAB stores for an unknown last name."""
+    return display_name.removesuffix(_NO_LAST_NAME)
 
 
 def get_trusted_email(user: Any) -> str:
@@ -151,18 +163,15 @@ def find_accounts(names: Collection[str]) -> dict[str, Account]:
 
 
 def find_shared_names(named_accounts: Collection[Account]) -> set[str]:
-    """Return the IDs of those accounts whose display name also names another account."""
+    """Return the IDs of those accounts whose full name also names another account."""
     if not named_accounts:
         return set()
     ids_by_name = defaultdict[str, set[str]](set)
-    for other in _build_accounts(
-        users.find_by_full_names({account.display_name for account in named_accounts})
-    ):
-        for name in (other.display_name, other.username, other.email):
+    names = {account.full_name + ending for account in named_accounts for ending in ("", _NO_LAST_NAME)}
+    for other in _build_accounts(users.find_by_full_names(names)):
+        for name in (other.full_name, other.username, other.email):
             ids_by_name[name.lower()].add(other.id)
-    return {
-        account.id for account in named_accounts if ids_by_name[account.display_name.lower()] - {account.id}
-    }
+    return {account.id for account in named_accounts if ids_by_name[account.full_name.lower()] - {account.id}}
 
 
 def is_created_after(user: Any, timestamp: datetime) -> bool:

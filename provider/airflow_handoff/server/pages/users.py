@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow import accounts
@@ -9,6 +10,7 @@ from airflow_handoff._airflow.accounts import Account
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.request import StoredRequest
+from airflow_handoff.server.services.users.display_names import DisplayNames
 from airflow_handoff.server.services.users.respondents import find_unknown_users
 
 if TYPE_CHECKING:
@@ -16,12 +18,13 @@ if TYPE_CHECKING:
 
 _MAX_LISTED_USERS = 500
 _MAX_SUGGESTIONS = 5
+_NAME_WITH_USERNAME = re.compile(r".* \((.+)\)")
 
 
 def build_header_context(user: BaseUser) -> dict[str, Any]:
     """Return the template variables that name the logged-in user."""
     account = Account.from_user(user)
-    return {"who": account.username, "display_name": account.display_name}
+    return {"who": account.username, "display_name": account.full_name}
 
 
 def list_reassignment_candidates(request: StoredRequest) -> list[Account]:
@@ -39,13 +42,14 @@ def list_reassignment_candidates(request: StoredRequest) -> list[Account]:
     ]
 
 
-def list_other_users(user: BaseUser) -> list[Account]:
-    """Return the other active users."""
-    return [
-        account
+def list_other_names(user: BaseUser) -> list[str]:
+    """Return the names of the other active users, as :func:`resolve_username` accepts them."""
+    usernames = [
+        account.username
         for account in accounts.search_accounts("", _MAX_LISTED_USERS)
         if account.id != str(user.get_id())
     ]
+    return sorted((name for _, name in DisplayNames().list_pairs(usernames)), key=str.casefold)
 
 
 def search_usernames(text: str) -> list[str]:
@@ -53,7 +57,7 @@ def search_usernames(text: str) -> list[str]:
     return [
         account.username
         for account in accounts.search_accounts(text, _MAX_LISTED_USERS)
-        if text.lower() in account.display_name.lower()
+        if text.lower() in account.full_name.lower()
     ]
 
 
@@ -80,11 +84,13 @@ def resolve_username(text: str) -> str:
     """
     matches = accounts.search_accounts(text, _MAX_LISTED_USERS)
     # Users can edit their full name, so it must not take precedence over another user's username or email.
-    for field in ("username", "email", "display_name"):
+    for field in ("username", "email", "full_name"):
         exact_matches = [user for user in matches if getattr(user, field).casefold() == text.casefold()]
         if len(exact_matches) == 1:
             return exact_matches[0].username
+    if (match := _NAME_WITH_USERNAME.fullmatch(text)) and DisplayNames()[match[1]] == text:
+        return match[1]
     if not matches or not find_unknown_users([Respondent.from_value(text)]):
         return text
-    names = ", ".join(f"{user.display_name} ({user.username})" for user in matches[:_MAX_SUGGESTIONS])
+    names = ", ".join(f"{user.full_name} ({user.username})" for user in matches[:_MAX_SUGGESTIONS])
     raise ApiError(400, f"{text} does not identify one user. Did you mean: {names}?")

@@ -33,6 +33,7 @@ from airflow_handoff.server.services.answers.answer import (
 )
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users import first_logins, identity
+from airflow_handoff.server.services.users.display_names import DisplayNames
 from airflow_handoff.server.services.users.identity import to_respondent
 from airflow_handoff.server.services.users.permissions import (
     has_answer_permission,
@@ -83,13 +84,14 @@ def create_delegation(
     receiving_user = Respondent.from_value(receiver)
     if find_unknown_users([receiving_user]):
         raise ApiError(400, f"Unknown user {receiver}. Check the username.")
+    names = DisplayNames()
     if receiver in (delegator, delegator_id):
-        raise ApiError(400, f"{receiver} cannot delegate to themselves. Choose another user.")
+        raise ApiError(400, f"{names[receiver]} cannot delegate to themselves. Choose another user.")
     delegator_account = user if delegator_id else identity.find_account(Respondent.from_value(delegator))
     if not has_answer_permission(delegator_account, dag_id=None):
-        raise ApiError(403, f"{delegator} may not answer requests, and so cannot delegate.")
+        raise ApiError(403, f"{names[delegator]} may not answer requests, and so cannot delegate.")
     if not has_answer_permission(identity.find_account(receiving_user), dag_id=None):
-        raise ApiError(400, f"{receiver} may not answer requests. Choose another user.")
+        raise ApiError(400, f"{names[receiver]} may not answer requests. Choose another user.")
     email = accounts.get_trusted_email(delegator_account) or None
     first_logins.record_accounts([delegator, receiver])
     new_delegation = DelegationGrant(
@@ -136,9 +138,7 @@ def _add_grant(retained: list[DelegationGrant], new: DelegationGrant) -> list[De
     if len(retained) >= delegation.MAX_DELEGATIONS:
         raise ApiError(409, f"The limit of {len(retained)} delegations is reached. End one first.")
     if sum(grant.delegator == new.delegator for grant in retained) >= delegation.MAX_PER_USER:
-        raise ApiError(
-            409, f"{new.delegator} already has {delegation.MAX_PER_USER} delegates. End a delegation first."
-        )
+        raise ApiError(409, f"A user can have {delegation.MAX_PER_USER} delegates. End a delegation first.")
     return [*retained, new]
 
 
@@ -160,8 +160,9 @@ def _notify_delegate(new_delegation: DelegationGrant, updated_records: Sequence[
     note = ""
     if len(pending_requests) > 1:
         inbox_url = f"{apiserver.get_base_url().rstrip('/')}/handoff/inbox"
+        name = DisplayNames()[new_delegation.delegator]
         note = (
-            f"You now answer {len(pending_requests)} pending requests for {new_delegation.delegator}. "
+            f"You now answer {len(pending_requests)} pending requests for {name}. "
             f"See all of them at {inbox_url}"
         )
 

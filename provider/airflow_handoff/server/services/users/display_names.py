@@ -48,16 +48,17 @@ class DisplayNames(dict[str, str]):
         shared_ids = accounts.find_shared_names(named_accounts)
         for name in new_names:
             account = accounts_by_name.get(name)
-            username = account.username if account else name
+            # Airflow records some users by their display name.
+            username = account.username if account else accounts.drop_name_placeholder(name)
             if account is None or account not in named_accounts:
                 self[name] = YOU if username == self.viewer_name else username
-            elif account.id in shared_ids or _may_imitate_name(account.display_name):
-                self[name] = f"{account.display_name} ({username})"
+            elif account.id in shared_ids or _may_imitate_name(account.full_name):
+                self[name] = f"{account.full_name} ({username})"
             else:
-                self[name] = account.display_name
+                self[name] = account.full_name
 
     def _shows_full_name(self, account: Account) -> bool:
-        return account.username != self.viewer_name and account.display_name not in ("", account.username)
+        return account.username != self.viewer_name and account.full_name not in ("", account.username)
 
 
 def _may_imitate_name(name: str) -> bool:
