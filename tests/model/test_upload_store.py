@@ -66,13 +66,13 @@ def test_retention_needs_no_step_and_an_emptied_directory_one(airflow, store):
 @pytest.mark.compat
 @pytest.mark.sql
 def test_only_the_uploads_that_no_answer_has_named_are_removed(airflow, store):
-    run = review_draft(airflow, required_approvals=2, attachments={"scan.pdf": b"attached"})
-    for content in (PASSPORT, b"attached"):
+    run = review_draft(airflow, required_approvals=2, attachments={"scan.pdf": b"%PDF-1.7 attached"})
+    for content in (PASSPORT, b"%PDF-1.7 attached"):
         run.upload("ada", content)
     run.approve("ada", signed=run.upload("ada", PDF))
     assert PASSPORT in store.read_all()
     run.send("bob", "Reject", signed=run.upload("bob", OTHER_PDF))
-    assert store.read_all() == {PDF, OTHER_PDF, b"attached"}
+    assert store.read_all() == {PDF, OTHER_PDF, b"%PDF-1.7 attached"}
 
 
 def test_an_upload_stays_while_another_request_of_the_run_may_name_it(airflow, store):
@@ -98,10 +98,10 @@ def test_an_upload_stays_while_a_later_question_of_its_task_is_open(airflow, sto
     run = Uploading(airflow, review)
     run.send("ada", "OK").raise_for_status()
     run.upload("bob", OTHER_PDF)
-    run.send("ada", "OK", signed=run.upload("ada", b"refused"))
-    assert (run.paid, store.read_all()) == ([], {b"refused", OTHER_PDF})
+    run.send("ada", "OK", signed=run.upload("ada", b"%PDF-1.7 refused"))
+    assert (run.paid, store.read_all()) == ([], {b"%PDF-1.7 refused", OTHER_PDF})
     run.send("ada", "OK", signed=run.upload("ada", PDF))
-    assert store.read_all() == {b"refused", PDF}
+    assert store.read_all() == {b"%PDF-1.7 refused", PDF}
 
 
 @pytest.mark.parametrize("doubt", ["secret", "turned away", "cleaned log", "earlier object", "no permission"])

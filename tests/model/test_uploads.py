@@ -150,9 +150,10 @@ def test_a_refused_upload_leaves_no_object(airflow, store):
     responses = {
         "is empty": (run.post("ada", b""), 400),
         "takes only PDF files": (run.post("ada", PDF, "contract.pdf.exe"), 400),
+        "it is not a PDF": (run.post("ada", b"<h1>Session expired</h1>"), 400),
         "it is a ZIP archive": (run.post("ada", b"PK\x03\x04" + PDF), 400),
         "no file field 'note'": (run.post("ada", PDF, field="note"), 400),
-        "(1,000 bytes)": (run.post("ada", b"x" * 1001), 413),
+        "exceeds the limit of 1,000 bytes.": (run.post("ada", b"x" * 1001), 413),
         "the limit of 1,000 bytes": (run.post("ada", iter([b"x" * 600] * 2)), 413),
         "25 MB at most": (run.post("ada", PDF, headers=BYTES | {"content-length": str(2**31)}), 413),
     }
@@ -162,10 +163,10 @@ def test_a_refused_upload_leaves_no_object(airflow, store):
     assert airflow.call("ada", "POST", run.url, content=b"damaged", headers=multipart).status_code == 400
     assert store.read_all() == set()
 
-    values = [run.upload("ada", b"%d" % number) for number in range(MAX_UNUSED_UPLOADS)]
+    values = [run.upload("ada", PDF + b"%d" % number) for number in range(MAX_UNUSED_UPLOADS)]
     assert "20 unsent files" in run.post("ada", PDF).json()["detail"]
     assert len(store.read_all()) == MAX_UNUSED_UPLOADS
-    assert run.upload("ada", b"0") == values[0]
+    assert run.upload("ada", PDF + b"0") == values[0]
     run.upload("bob", PDF)
 
 
@@ -241,7 +242,7 @@ def test_replacing_a_file_is_a_correction_and_the_first_approver_can_open_her_ow
     first = run.upload("ada", PDF)
     run.approve("ada", signed=first)
     page = run.open("bob")
-    assert "Uploaded by a user" in page.text
+    assert "Uploaded by Ada Example" in page.text
     assert airflow.call("bob", "GET", page.file_urls[0]).content == PDF
     submit(page, "Approve", field_1=("changes.diff", OTHER_PDF)).press("Approve")
     assert run.paid == []
@@ -283,7 +284,9 @@ def test_a_retry_keeps_the_file_and_a_clear_asks_again(airflow):
     assert run.call("admin", "POST", path, task_ids=["review"], **clear).status_code == 200
     page = run.open("ada").enter("field-0", "Typed")
     assert airflow.call("admin", "POST", path, json=clear | {"task_ids": ["review"]}).is_success
-    page = submit(page, "Approve", field_1=("late.pdf", b"late"))  # The task has not asked again yet.
+    page = submit(
+        page, "Approve", field_1=("late.pdf", b"%PDF-1.7 late")
+    )  # The task has not asked again yet.
     assert (page.status in (404, 409), "Typed" in page.response.text) == (True, True)
     assert run.request()["files"] == []
     assert run.send("ada", signed=value).status_code == 400
@@ -399,9 +402,9 @@ def test_ask_takes_a_file_in_a_nested_model(airflow):
 
 def test_a_secret_field_shows_its_file_to_nobody(airflow):
     run = ask_for(airflow, {"private_key": FILE})
-    value = run.upload("ada", b"key", field="private_key")
+    value = run.upload("ada", b"%PDF-1.7 key", field="private_key")
     assert run.send("ada", "OK", private_key=value).is_success
-    assert UploadedFile(**run.paid[0]["params_input"]["private_key"]).read_bytes() == b"key"
+    assert UploadedFile(**run.paid[0]["params_input"]["private_key"]).read_bytes() == b"%PDF-1.7 key"
     assert "Private key ***" in run.open("viewer").text
     assert (
         run.download("viewer", value).status_code,

@@ -11,6 +11,7 @@ import msgspec
 
 from airflow_handoff._utils.text import abbreviate_names, shorten_text
 from airflow_handoff.hitl import CALLBACK_ID, KEEP_TOTALS_KEY, approvers
+from airflow_handoff.hitl.files import format_size
 from airflow_handoff.hitl.question import (
     COMMENT,
     FINAL_KEY,
@@ -195,7 +196,7 @@ def _find_form_errors(
         return
     size = len(json.dumps(fields, ensure_ascii=False).encode())
     if check_size and size > MAX_INPUT_BYTES:
-        yield f"the form input has {size} bytes as JSON: at most {MAX_INPUT_BYTES} are allowed."
+        yield f"the form input exceeds the limit of {format_size(MAX_INPUT_BYTES)}."
         return
     if unknown := [name for name in fields if name not in form]:
         names = f"the fields are {_quote_names(form)}" if form else "this request has no form"

@@ -12,7 +12,7 @@ from starlette.exceptions import HTTPException
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from airflow_handoff._store.cache import LruCache
-from airflow_handoff.hitl.files import MB, OBJECT_LIMITS
+from airflow_handoff.hitl.files import MB, OBJECT_LIMITS, format_size
 from airflow_handoff.server.errors import ProblemResponse
 
 #: Allows 64 KiB of form input plus a comment, even if the client escapes characters.
@@ -24,7 +24,7 @@ REFILL_SECONDS = 2.0
 MAX_CALLERS = 4_096
 #: No endpoint can allow more than a form with files.
 MAX_UPLOAD_BODY_BYTES = OBJECT_LIMITS.total_bytes + MAX_BODY_BYTES
-_TOO_LARGE_MESSAGE = f"The request body must not exceed {MAX_BODY_BYTES} bytes."
+_TOO_LARGE_MESSAGE = f"The request body must not exceed {format_size(MAX_BODY_BYTES)}."
 TOO_LARGE_UPLOAD_MESSAGE = (
     f"Nothing was saved, because a file can have {OBJECT_LIMITS.file_bytes // MB} MB at most, and the files "
     f"of an answer {OBJECT_LIMITS.total_bytes // MB} MB."

@@ -35,10 +35,10 @@ def test_a_file_survives_a_reload_and_is_not_sent_for_a_refused_or_unfinished_on
             "return document.activeElement.matches('.obstacle') && !document.querySelector('[inert]')"
         )
 
-    browser.run(DROP, "<b>first.pdf", "first")
+    browser.run(DROP, "<b>first.pdf", "%PDF-1.7")
     browser.until("upload", lambda: "<b>first.pdf is ready" in browser.text())
     tab.reload()
-    browser.until("restored file", lambda: "<b>first.pdf (5 bytes" in browser.text())
+    browser.until("restored file", lambda: "<b>first.pdf (8 bytes" in browser.text())
     site.delivers_forms.clear()
     browser.run(DROP, "second.exe", "second")
     assert is_answer_held()
@@ -50,7 +50,7 @@ def test_a_file_survives_a_reload_and_is_not_sent_for_a_refused_or_unfinished_on
     tab.submit(OK)
     with site.lock:
         airflow.advance(run.dag_id)
-    assert UploadedFile(**run.paid[0]["params_input"]["signed"]).read_bytes() == b"first"
+    assert UploadedFile(**run.paid[0]["params_input"]["signed"]).read_bytes() == b"%PDF-1.7"
 
 
 def test_the_pane_follows_the_chosen_file_and_the_page_says_what_is_in_the_way(
@@ -80,7 +80,7 @@ def test_an_error_goes_when_a_file_is_chosen(airflow, site, browser, tmp_path, m
     tab = Tab(browser, site, ask_for(airflow).url)
     tab.submit(OK)
     assert "This field is required" in browser.text()
-    browser.run(DROP, "a.pdf", "signed")
+    browser.run(DROP, "a.pdf", "%PDF-1.7")
     browser.until("upload", lambda: "a.pdf is ready" in browser.text())
     assert ("This field is required" in browser.text(), "not saved" in browser.text()) == (False, False)
     assert "sha256=" in browser.find(".chosen a").get_attribute("href")

@@ -15,6 +15,7 @@ from airflow_handoff.server.pages.request.media import detect_media_type
 
 PDF = b"%PDF-1.7 signed\n%%EOF"
 ZIP = b"PK\x03\x04"
+PNG = b"\x89PNG\r\n\x1a\n"
 
 
 @pytest.mark.parametrize(
@@ -22,9 +23,12 @@ ZIP = b"PK\x03\x04"
     [
         ("a.pdf", ZIP, "a ZIP archive or an Office document"),
         ("rows.CSV", ZIP, "a ZIP archive or an Office document"),
-        ("renamed.jpg", b"\0\0\0\x18ftypheic", "a HEIC image"),
         ("a.png", PDF, "a PDF"),
         ("a.pdf", b"a.pdf".ljust(257, b"\0") + b"ustar\0", "an archive"),
+        ("signed.pdf", b"<!doctype html><title>Session expired</title>", "not a PDF"),
+        ("late.pdf", b" " * 1024 + PDF, "not a PDF"),
+        ("a.pdf", PNG, "a PNG image"),
+        ("receipt.jpg", b"<!doctype html>", None),
         ("a.PDF", PDF, None),
         ("a.pdf", b"\n" + PDF, None),
         ("a.xlsx", ZIP, None),
@@ -35,6 +39,24 @@ ZIP = b"PK\x03\x04"
 )
 def test_only_a_plain_contradiction_counts(name, content, found):
     assert find_other_type(name, content) == found
+
+
+@pytest.mark.parametrize(
+    ("content", "allowed", "found"),
+    [
+        (PNG, [".jpg", ".png"], None),
+        (PNG, [], None),
+        (PNG, [".jpg", ".pdf"], "a PNG image"),
+        (PDF, [".jpg", ".pdf"], "a PDF"),
+        (b"\0\0\0\x18ftypheic", [".jpg", ".png"], "a HEIC image"),
+    ],
+)
+def test_a_picture_may_have_any_picture_type_that_the_field_allows(content, allowed, found):
+    assert find_other_type("receipt.jpg", content, allowed) == found
+
+
+def test_a_size_limit_has_one_unit():
+    assert FileType({"maxBytes": 2 * 2**20}, False).size_problem == "the file exceeds the limit of 2.0 MB"
 
 
 def test_an_archive_with_a_pdf_is_never_displayed_as_one():

@@ -80,8 +80,8 @@ def test_input_is_capped() -> None:
     """One byte more than 64 KiB of JSON is refused, the cap itself is not."""
     room = MAX_INPUT_BYTES - len('{"note": ""}')
     assert isinstance(validate_answer(state(NOTE), answer("a", note="x" * room)), Accepted)
-    assert "at most 65536" in reasons(validate_answer(state(NOTE), answer("a", note="x" * (room + 1))))
-    assert "at most 65536" in reasons(validate_answer(state(NOTE), answer("a", note="é" * (room // 2 + 1))))
+    assert "limit of 64 KB" in reasons(validate_answer(state(NOTE), answer("a", note="x" * (room + 1))))
+    assert "limit of 64 KB" in reasons(validate_answer(state(NOTE), answer("a", note="é" * (room // 2 + 1))))
 
 
 @pytest.mark.parametrize("comment", [None, ""])

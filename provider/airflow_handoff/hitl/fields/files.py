@@ -38,7 +38,7 @@ class FileType(FieldType):
     @property
     def size_problem(self) -> str:
         """The clause for a file that is too large."""
-        return f"the file exceeds the limit of {format_size(self.max_bytes)} ({self.max_bytes:,} bytes)"
+        return f"the file exceeds the limit of {format_size(self.max_bytes)}"
 
     def find_name_problem(self, name: str) -> str | None:
         """Return a clause if the field does not take a file of this name."""

@@ -18,6 +18,7 @@ from cryptography.fernet import Fernet, InvalidToken
 from starlette.datastructures import QueryParams, UploadFile
 from starlette.requests import ClientDisconnect, Request
 
+from airflow_handoff.hitl.files import format_size
 from airflow_handoff.hitl.question import FINAL_KEY, REJECT
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.limits import MAX_BODY_BYTES
@@ -84,7 +85,7 @@ async def open_form(request: Request) -> AsyncIterator[tuple[FormData, dict[str,
     try:
         fields = [(name, part) for name, part in parts.multi_items() if isinstance(part, str)]
         if sum(len(name) + len(text) for name, text in fields) > MAX_BODY_BYTES:
-            raise ApiError(413, f"The text in a form must not exceed {MAX_BODY_BYTES} bytes.")
+            raise ApiError(413, f"The text in a form must not exceed {format_size(MAX_BODY_BYTES)}.")
         files = {name: part for name, part in parts.items() if isinstance(part, UploadFile) and part.filename}
         yield _build_form_data(fields), files
     finally:

@@ -6,6 +6,7 @@ Callers must check that the user may see the request, and that the request lists
 from __future__ import annotations
 
 import re
+import unicodedata
 from collections.abc import Iterator, Mapping
 from urllib.parse import quote
 
@@ -155,11 +156,17 @@ def _archive_if_missing(record: RequestRecord, sha256: str, data: str) -> None:
 
 def format_disposition(disposition: str, name: str) -> str:
     """Return a ``Content-Disposition`` header that is safe for any file name."""
-    name = "".join(char if char.isprintable() else "_" for char in name)
+    name = "".join(char if _is_part_of_name(char) else "_" for char in name)
     name = re.sub(r"[/\\]", "_", name)
     encoded_name = quote(name, safe="")
     ascii_name = re.sub(r"[^\w. -]", "_", name, flags=re.ASCII)
     return f"{disposition}; filename=\"{ascii_name}\"; filename*=UTF-8''{encoded_name}"
+
+
+def _is_part_of_name(char: str) -> bool:
+    """Persian, Indic scripts and emoji need the joiners, and macOS names screenshots with a narrow space."""
+    is_joiner = char in "\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER}"
+    return char.isprintable() or is_joiner or unicodedata.category(char) == "Zs"
 
 
 def build_download_response(name: str, content: bytes, *, is_attachment: bool = False) -> Response:

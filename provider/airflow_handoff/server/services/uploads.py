@@ -87,8 +87,8 @@ async def receive_upload(
         content = await read_content(kind)
         if problem := kind.find_size_problem(len(content)):
             raise ApiError(413 if content else 400, describe_refusal(name, problem))
-        if other_type := find_other_type(name, content):
-            raise ApiError(400, describe_refusal(name, f"it is {other_type}, and not what its name says"))
+        if other_type := find_other_type(name, content, kind.extensions):
+            raise ApiError(400, describe_refusal(name, f"it is {other_type}, despite its name"))
         try:
             async with turns.storing:
                 return await run_in_threadpool(_store_upload, access, str(user.get_name()), name, content)

@@ -19,7 +19,9 @@ from airflow_handoff.hitl.uploads import Upload
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages.request import media
 from airflow_handoff.server.services import request_files
+from airflow_handoff.server.services.answers import own_uploads
 from airflow_handoff.server.services.object_reads import StoreOutage
+from airflow_handoff.server.services.users.display_names import DisplayNames
 
 _MAX_TEXT_LINES = 200
 _MAX_TEXT_CHARS = 40_000
@@ -35,6 +37,7 @@ class Preview(NamedTuple):
     """An attachment to render.
 
     :param position: Its index among the request's attachments.
+    :param uploader: The full name of the user who has uploaded it, if that was in the same run.
     :param is_unavailable: Whether its store does not work at the moment.
     :param is_unsent: Whether the user has chosen it, and no answer has named it yet.
     :param has_other_encoding: Whether it looks like text, but is not UTF-8.
@@ -47,6 +50,7 @@ class Preview(NamedTuple):
     file: File
     name: str
     position: int
+    uploader: str = ""
     is_missing: bool = False
     is_unavailable: bool = False
     is_unsent: bool = False
@@ -107,9 +111,13 @@ def build_previews(
     reader = request_files.FileReader(has_outage=isinstance(error, StoreOutage))
     # The refused answer has verified whole files, so the page must agree with it.
     reads_all = error is not None and error.code == "file_missing"
+    has_uploads = any(isinstance(file, Upload) for file in attachments)
+    logins = own_uploads.read_uploaders(record) if has_uploads else {}
+    names = DisplayNames()
     previews = []
     for position, file in enumerate(attachments):
-        preview = Preview(file, reveal_invisible(file.name), position)
+        uploader = names[logins[file]] if isinstance(file, Upload) and file in logins else ""
+        preview = Preview(file, reveal_invisible(file.name), position, uploader)
         try:
             previews.append(_add_content(preview, _read_shown_part(reader, record, file, reads_all)))
         except StoreOutage:

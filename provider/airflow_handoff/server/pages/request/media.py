@@ -8,7 +8,7 @@ from collections.abc import Mapping
 
 from starlette.responses import Response
 
-from airflow_handoff.hitl.file_types import find_other_type
+from airflow_handoff.hitl.file_types import PDF_HEADER, PDF_MARGIN_BYTES, find_other_type
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages.request import content
 from airflow_handoff.server.services import request_files
@@ -33,9 +33,6 @@ _SIGNATURES = {
     "video/mp4": rb"\x00...ftyp(iso[m2-6]|mp4[12]|avc1|dash|M4V |qt  )",
     "video/webm": rb"\x1a\x45\xdf\xa3.{,40}webm",
 }
-_PDF_HEADER = re.compile(rb"%PDF-[12]")
-#: Viewers look this far for the header and for the end of a PDF.
-_PDF_MARGIN_BYTES = 1024
 _BYTE_RANGE = re.compile(r"bytes=([0-9]{0,19})-([0-9]{0,19})")
 
 
@@ -49,19 +46,19 @@ def detect_media_type(data: bytes, name: str = "") -> str | None:
 
 def needs_trailer(head: bytes) -> bool:
     """Return whether the type of a file that begins with *head* can depend on its end."""
-    header = _PDF_HEADER.search(head[:_PDF_MARGIN_BYTES])
+    header = PDF_HEADER.search(head[:PDF_MARGIN_BYTES])
     return header is not None and header.start() > 0
 
 
 def _is_pdf_with_leading_bytes(data: bytes, name: str) -> bool:
     """Require two of three signs, because a text can quote a header and an archive can contain a PDF."""
-    header = _PDF_HEADER.search(data[:_PDF_MARGIN_BYTES])
+    header = PDF_HEADER.search(data[:PDF_MARGIN_BYTES])
     if header is None or find_other_type(".pdf", data):
         return False
     leading_bytes = data[: header.start()].removeprefix(codecs.BOM_UTF8)
     starts_blank = not leading_bytes.strip(b"\0\t\n\f\r ")
     has_extension = name.lower().endswith(".pdf")
-    has_trailer = b"%%EOF" in data[-_PDF_MARGIN_BYTES:]
+    has_trailer = b"%%EOF" in data[-PDF_MARGIN_BYTES:]
     if starts_blank:
         return has_extension or has_trailer
     return has_extension and has_trailer

@@ -8,6 +8,7 @@ from typing import Any
 from airflow_handoff._schema import entries
 from airflow_handoff._store import attempts, audit_log
 from airflow_handoff._store.audit_log import D
+from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.request_uploads import list_request_uploads
 from airflow_handoff.hitl.uploads import Upload, describe_excess, find_uploads
@@ -38,6 +39,22 @@ def read_openable_uploads(request: StoredRequest, user: AnyUser) -> set[Upload]:
         return set()
     access = Viewer(user).check_access(request)
     return read_own_uploads(access) if access.denial is None else set()
+
+
+def read_uploaders(record: RequestRecord) -> dict[Upload, str]:
+    """Return who was the first to upload each file to any request of a run."""
+    log_entries = audit_log.read_entries(
+        [entries.Uploaded.event],
+        dag_ids=[record.dag_id],
+        run_id=record.run_id,
+        since=attempts.read_run_creation_time(record.dag_id, record.run_id),
+        limit=_MAX_ENTRIES,
+    )
+    return {
+        upload: reading.get_respondent(entry).name
+        for entry in reversed(audit_log.filter_by_kind(log_entries, entries.Uploaded))
+        for upload in find_uploads(dict(entry.details.file))
+    }
 
 
 def read_sent_uploads(access: Access) -> set[Upload]:
