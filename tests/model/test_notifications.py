@@ -107,3 +107,20 @@ def test_only_deliveries_since_the_last_clear_let_a_timeout_approve(airflow, mon
         wait(run, days=1)
     assert (run.state(), run.received) == ("failed", [])
     assert "RequestMail failed: 4 recipients (ConnectionError)" in airflow.call("ada", "GET", url).text
+
+
+@pytest.mark.compat
+def test_an_address_that_fab_has_invented_does_not_let_a_timeout_approve(airflow):
+    """FAB's placeholder for a last name is not shown, and does not help to imitate another user."""
+    run = Run(airflow, APPROVAL, assigned_users=["ada"], notifiers=RequestMail(), on_timeout="auto_approve")
+    airflow.edit_user("ada", email="ada@email.notfound", last_name="-")
+    airflow.edit_user("dan", first_name="Bob Example", last_name="-")
+    run.advance()
+    url = f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=ask"
+    for user in ("ada", "bob"):
+        page = airflow.call(user, "GET", url).text
+        assert ("Ada" in page, "Ada -" in page) == (True, False)
+    assert "no user could be notified" in page
+    assert "Bob Example (dan)" in airflow.call("ada", "GET", "/handoff/out-of-office").text
+    wait(run, days=2)
+    assert (run.state(), run.received, airflow.emails) == ("failed", [], [])

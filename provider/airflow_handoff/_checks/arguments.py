@@ -107,13 +107,35 @@ def find_notifier_classes(request: RequestTask) -> Problems:
 
     The task fails before it asks.
     """
-    names = [name for name in request.arguments if name.endswith("notifiers") or name == "escalation"]
-    for notifier in (value for name in names for value in request.list_values(name)):
+    for notifier in _list_notifier_values(request):
         if isinstance(notifier, type) and any("__call__" in vars(cls) for cls in notifier.__mro__):
             yield (
                 request.task,
                 f"{request.task_id} has the class {notifier.__name__} as a notifier, which sends nothing.",
             )
+
+
+def find_invalid_addresses(request: RequestTask) -> Problems:
+    """An address in ``addresses`` or ``shared`` of a ``RequestMail`` cannot be read, so it gets no email."""
+    notifiers = [value for value in _list_notifier_values(request) if hasattr(value, "uses_account_emails")]
+    if not notifiers:
+        return
+    from airflow_handoff.notifications._email_addresses import parse_addresses
+    from airflow_handoff.notifications.smtp import RequestMail
+
+    for notifier in (notifier for notifier in notifiers if isinstance(notifier, RequestMail)):
+        # A user with an empty entry is notified at the address of their account.
+        for text in (*filter(None, notifier.addresses.values()), *notifier.shared):
+            if isinstance(text, str) and is_literal(text) and not parse_addresses(text):
+                yield (
+                    request.task,
+                    f"{request.task_id} sends email to {text!r}, which is not an email address.",
+                )
+
+
+def _list_notifier_values(request: RequestTask) -> list[Any]:
+    names = [name for name in request.arguments if name.endswith("notifiers") or name == "escalation"]
+    return [value for name in names for value in request.list_values(name)]
 
 
 def find_uncalled_arguments(request: RequestTask) -> Problems:

@@ -187,6 +187,12 @@ CHECKS = (
         "Pass an instance, as in `RequestMail()`.",
         find_errors=arguments.find_notifier_classes,
     ),
+    Check(
+        "invalid-address",
+        "Write it as in `ada@example.org`, with commas or semicolons between addresses. Put a name that has "
+        "a comma in double quotes.",
+        arguments.find_invalid_addresses,
+    ),
     Check("uncalled-task", "Call it, as in `body=describe()`.", arguments.find_uncalled_arguments),
     Check("invalid-condition", conditions.SIGNATURE_REMEDY, arguments.find_invalid_condition),
     Check(

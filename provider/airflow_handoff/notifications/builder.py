@@ -6,7 +6,7 @@ import functools
 import logging
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime, timedelta, tzinfo
 from typing import TYPE_CHECKING, Any, cast
 from urllib.parse import urlencode
 
@@ -14,7 +14,7 @@ from pydantic_core import to_jsonable_python
 
 from airflow_handoff._airflow import plugin_calls
 from airflow_handoff._utils.text import capitalize_first
-from airflow_handoff.compat import comms, secrets, settings
+from airflow_handoff.compat import comms, secrets, settings, timetables
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import transitions
 from airflow_handoff.hitl.approvers import (
@@ -27,6 +27,7 @@ from airflow_handoff.hitl.approvers import (
 from airflow_handoff.hitl.delivery import links
 from airflow_handoff.hitl.delivery.token import LinkClaim, LinkKeys
 from airflow_handoff.hitl.fields import CANONICAL, MESSAGE_FORMATS, rendering
+from airflow_handoff.hitl.fields.temporal import format_datetime
 from airflow_handoff.hitl.masking import mask_params
 from airflow_handoff.hitl.presentation import markdown, result, text
 from airflow_handoff.hitl.presentation.checklist import YOU
@@ -38,6 +39,7 @@ from airflow_handoff.hitl.presentation.rounds import describe_plain_rejection
 from airflow_handoff.hitl.question import APPROVE, REJECT, Question, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.notifications import content, undone
+from airflow_handoff.notifications._email_addresses import is_placeholder
 from airflow_handoff.notifications._recipients import add_overruled_approvers, select_recipients
 from airflow_handoff.notifications._report import get_report
 
@@ -95,6 +97,7 @@ class Notification:
     :param aligned: Whether the tables in ``form_text`` are padded for a monospaced font.
     :param origin: Where the request comes from, such as ``Monthly payments · Jan 1, 2027``.
     :param names: The full names of the users whom it mentions, by login, if the auth manager knows them.
+    :param zone: The time zone of ``due`` and *logical_date*: the timetable's, or else the Dag's.
     """
 
     person: Respondent | None
@@ -130,6 +133,7 @@ class Notification:
     aligned: bool = True
     origin: str = ""
     names: Mapping[str, str] = field(default_factory=dict, repr=False)
+    zone: tzinfo = UTC
 
     def format_name(self, login: str) -> str:
         """Return a user's full name, or else the login."""
@@ -143,10 +147,10 @@ class Notification:
 
     @property
     def due(self) -> str:
-        """The deadline with the name of its month, or an empty string."""
+        """The deadline with the name of its month and its time zone, or an empty string."""
         if self.deadline is None:
             return ""
-        return f"{self.deadline:%b} {self.deadline.day}, {self.deadline:%Y, %H:%M %Z}"
+        return format_datetime(self.deadline.replace(second=0), replace(MESSAGE_FORMATS, zone=self.zone))
 
     def summarized(self, *, keep_tables: bool = False) -> Notification:
         """Return a copy in which each long table is replaced by its number of rows."""
@@ -155,18 +159,15 @@ class Notification:
         form, form_tables = markdown.split_tables(self.form, MAX_ROWS, note)
         if not (body_tables or form_tables):
             return self
-        summary = replace(
-            self, body=body, form=form, body_text=markdown.render_text(body, limit=None, aligned=self.aligned)
-        )
+        summary = replace(self, body=body, form=form, body_text=self._render_text(body))
         if keep_tables:
             return replace(summary, tables=f"{body_tables}\n\n{form_tables}")
         return replace(summary, omission=self.omission or content.INCOMPLETE_NOTICE)
 
     def for_chat(self, most: int) -> Notification:
         """Return a copy for a proportional font, without long tables if a text has over *most* characters."""
-        unaligned = replace(
-            self, aligned=False, body_text=markdown.render_text(self.body, limit=None, aligned=False)
-        )
+        body_text = markdown.render_text(self.body, limit=None, aligned=False, base_url=self.page)
+        unaligned = replace(self, aligned=False, body_text=body_text)
         if max(len(unaligned.body_text), len(unaligned.form_text)) > most:
             return unaligned.summarized()
         return unaligned
@@ -174,12 +175,12 @@ class Notification:
     @property
     def tables_html(self) -> str:
         """The long tables as safe HTML."""
-        return markdown.render_html(self.tables)
+        return markdown.render_html(self.tables, base_url=self.page)
 
     @property
     def tables_text(self) -> str:
         """The long tables as plain text."""
-        return markdown.render_text(self.tables)
+        return markdown.render_text(self.tables, base_url=self.page)
 
     @property
     def fits_html(self) -> bool:
@@ -189,35 +190,39 @@ class Notification:
     @property
     def form_html(self) -> str:
         """The form values as safe HTML, truncated if they are long."""
-        return _render_truncated_html(self.form)
+        return _render_truncated_html(self.form, self.page)
 
     @property
     def form_text(self) -> str:
         """The form values as plain text."""
-        return markdown.render_text(self.form, limit=None, aligned=self.aligned)
+        return self._render_text(self.form)
 
     @property
     def body_html(self) -> str:
         """The body as safe HTML, truncated if it is long."""
-        return _render_truncated_html(self.body)
+        return _render_truncated_html(self.body, self.page)
 
     @property
     def conf_html(self) -> str:
         """The configuration of the run as HTML."""
-        return markdown.render_html(self.conf)
+        return markdown.render_html(self.conf, base_url=self.page)
 
     @property
     def conf_text(self) -> str:
         """The configuration of the run as plain text."""
-        return markdown.render_text(self.conf)
+        return markdown.render_text(self.conf, base_url=self.page)
+
+    def _render_text(self, source: str) -> str:
+        return markdown.render_text(source, limit=None, aligned=self.aligned, base_url=self.page)
 
 
-def _render_truncated_html(source: str) -> str:
+def _render_truncated_html(source: str, base_url: str) -> str:
     if len(source) <= MAX_BODY_CHARS:
-        return markdown.render_html(source)
+        return markdown.render_html(source, base_url=base_url)
     # End with a whole line, because part of a number would look like a smaller one.
     start = source[:MAX_BODY_CHARS].rpartition("\n|")[0] or source[:MAX_BODY_CHARS]
-    return f"{markdown.render_html(start)}<p><em>Open the request to read the rest.</em></p>"
+    html = markdown.render_html(start, base_url=base_url)
+    return f"{html}<p><em>Open the request to read the rest.</em></p>"
 
 
 def get_request_state(context: Context) -> RequestState:
@@ -292,7 +297,8 @@ def _find_requester(context: Context) -> dict[Respondent, str]:
     contacts = plugin_calls.fetch_requester_contacts(context["ti"])
     if len(contacts) != 1:
         return {Respondent.from_value(name): ""}
-    return {Respondent.from_value(contacts[0]): contacts[0]["mail"]}
+    email = contacts[0]["mail"]
+    return {Respondent.from_value(contacts[0]): "" if is_placeholder(email) else email}
 
 
 def build_notifications(
@@ -399,10 +405,11 @@ def _fetch_account_emails(
     """Look up the email addresses of the recipients who are not in *addresses*."""
     unlisted = [user for user in recipients if user.id not in addresses and user.name not in addresses]
     try:
-        return plugin_calls.fetch_email_addresses(context["ti"], unlisted)
+        emails = plugin_calls.fetch_email_addresses(context["ti"], unlisted)
     except Exception as error:
         log.debug("Could not look up email addresses: %s", error)
         return {}
+    return {user_id: email for user_id, email in emails.items() if not is_placeholder(email)}
 
 
 def _fetch_deactivated_ids(context: Context, recipients: Sequence[Respondent]) -> Sequence[str]:
@@ -447,7 +454,7 @@ class _NotificationBuilder:
         self.is_open = self._event["event"] not in CLOSING_EVENTS
         self._get_body = functools.cache(self._render_body)
         self._deadline = content.compute_deadline(state, context)
-        self._logical_date = content.format_logical_date(self._dag_run)
+        self._zone = timetables.get_schedule_zone(context.get("dag"))
         self._form = content.render_form_values(state, self._event)
         circumstances = Circumstances(
             turned_away=tuple(entry.user for entry in state.turned_away),
@@ -471,14 +478,16 @@ class _NotificationBuilder:
             run_type=run_type,
             logical_date=getattr(self._dag_run, "logical_date", None),
             is_name_shared=plugin_calls.has_shared_name(self._ti, user=None),
+            schedule_zone=self._zone,
         )
+        self._formats = replace(MESSAGE_FORMATS, zone=self._zone)
 
     def _describe_origin(self, person: Respondent | None) -> str:
         """Describe the origin, without betraying a Dag of the same name that *person* may not read."""
         origin = self._origin
         if origin.is_name_shared and person:
             origin = origin._replace(is_name_shared=plugin_calls.has_shared_name(self._ti, person))
-        return origin.describe(MESSAGE_FORMATS)
+        return origin.describe(self._formats)
 
     def _list_logins(self, requester: str | None) -> list[str]:
         """Return the users whom a message can mention."""
@@ -490,10 +499,10 @@ class _NotificationBuilder:
         logins.update(self._description.list_user_names(), filter(None, (requester, self._event.get("by"))))
         return sorted(logins)
 
-    def _render_body(self, *, is_shared: bool) -> tuple[str, str]:
+    def _render_body(self, page: str, *, is_shared: bool) -> tuple[str, str]:
         """Return the body in Markdown and as plain text."""
         body = content.render_body(self._state, is_open=self.is_open, is_shared=is_shared)
-        return body, markdown.render_text(body, limit=None)
+        return body, markdown.render_text(body, limit=None, base_url=page)
 
     def build(self, person: Respondent | None, address: str, keys: LinkKeys | None) -> Notification:
         state = self._state
@@ -521,12 +530,12 @@ class _NotificationBuilder:
         if keys is not None and person and is_open:
             link, option_links = self._build_signed_links(keys, person)
         signed = link != page
-        mark, news = self._describe_event(person, status, self._names)
-        _, news_with_logins = self._describe_event(person, status, {}) if self._names else (mark, news)
+        mark, news = self._describe_event(person, status, self._names, self._zone)
+        _, webhook_news = self._describe_event(person, status, names={}, zone=UTC)
         omission = ""
         if self.is_open:
             omission = content.describe_omission(state, shows_form=person is not None)
-        body, body_text = self._get_body(is_shared=person is None)
+        body, body_text = self._get_body(page, is_shared=person is None)
         facts = {
             **task_key,
             "try_number": state.try_number,
@@ -546,7 +555,7 @@ class _NotificationBuilder:
             "signed": signed,
             "event": event,
             "open": is_open,
-            "news": list(news_with_logins),
+            "news": list(webhook_news),
             "started_by": self._started_by,
             "started_at": started_at.isoformat() if started_at else None,
         }
@@ -577,11 +586,12 @@ class _NotificationBuilder:
             task_page=task_page,
             conf=self._conf if person else "",
             form=self._form if person else "",
-            logical_date=self._logical_date,
+            logical_date=self._origin.format_schedule(self._formats),
             partition_key=getattr(self._dag_run, "partition_key", None) or "",
             omission=omission,
             origin=self._describe_origin(person),
             names=self._names,
+            zone=self._zone,
         )
 
     def _build_signed_links(self, keys: LinkKeys, person: Respondent) -> tuple[str, dict[str, str]]:
@@ -592,7 +602,7 @@ class _NotificationBuilder:
         return request_link, {option: self._sign_link(keys, person, option) for option in options}
 
     def _describe_event(
-        self, person: Respondent | None, status: Eligible | Ineligible, names: Mapping[str, str]
+        self, person: Respondent | None, status: Eligible | Ineligible, names: Mapping[str, str], zone: tzinfo
     ) -> content.Announcement:
         """Describe the event to one recipient."""
         state = self._state
@@ -619,7 +629,7 @@ class _NotificationBuilder:
             )
         if person is not None and not self.is_open:
             news = (*news, *content.describe_final_changes(state, self._event))
-        if self.is_open and (sentence := self._description.summarize_earlier_decision()):
+        if self.is_open and (sentence := self._description.summarize_earlier_decision(zone)):
             mark = mark or "Asked again"
             news = (sentence, *news)
         if self.is_open and (sentence := describe_plain_rejection(state)):

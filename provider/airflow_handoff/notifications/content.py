@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from datetime import UTC, datetime, time
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._utils.text import capitalize_first
@@ -41,16 +41,6 @@ def compute_deadline(state: RequestState, context: Context) -> datetime | None:
     started_at = getattr(context.get("dag_run"), "start_date", None)
     run_deadline = started_at + timeout if started_at and timeout else None
     return min(filter(None, (state.deadline, run_deadline)), default=None)
-
-
-def format_logical_date(run: Any) -> str:
-    """Format the logical date that distinguishes a scheduled or backfill run from the others."""
-    timestamp = getattr(run, "logical_date", None)
-    if timestamp is None or getattr(run, "run_type", None) not in ("scheduled", "backfill"):
-        return ""
-    if timestamp.time() == time():
-        return f"{timestamp:%Y-%m-%d}"
-    return f"{timestamp:%Y-%m-%d %H:%M %Z}"
 
 
 def render_body(state: RequestState, *, is_open: bool, is_shared: bool = False) -> str:

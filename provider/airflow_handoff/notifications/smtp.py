@@ -9,18 +9,19 @@ from email.header import Header
 from email.headerregistry import HeaderRegistry, UniqueUnstructuredHeader
 from email.message import EmailMessage
 from email.policy import SMTP, Policy
-from email.utils import getaddresses, localtime, make_msgid
+from email.utils import localtime, make_msgid
 from typing import TYPE_CHECKING, Unpack
 from urllib.parse import urlsplit
 
 from airflow_handoff._airflow import mail, plugin_calls
-from airflow_handoff.hitl.presentation.markdown import render_text
 from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.notifications._email_addresses import parse_addresses
 from airflow_handoff.notifications._report import get_report
 from airflow_handoff.notifications.base import (
     TEXT,
     NotifierArguments,
+    NotSent,
     RequestNotifier,
     _get_recipient_key,
     _PartlySent,
@@ -152,7 +153,12 @@ def _iter_shorter_versions(letter: Notification) -> Iterator[Notification]:
         body = _truncate_at_line(short.body, max_chars)
         form = _truncate_at_line(short.form, max_chars)
         yield replace(
-            short, body=body, body_text=render_text(body), form=form, conf="", omission=INCOMPLETE_NOTICE
+            short,
+            body=body,
+            body_text=short._render_text(body),
+            form=form,
+            conf="",
+            omission=INCOMPLETE_NOTICE,
         )
 
 
@@ -162,6 +168,11 @@ def _truncate_at_line(text: str, max_chars: int) -> str:
         return text
     whole_lines, _, _ = text[:max_chars].rpartition("\n")
     return f"{whole_lines or truncate_at_word(text, max_chars)}\n\n…"
+
+
+def _is_bare_address(text: str) -> bool:
+    """Users can edit their name, so one that only contains an address does not count."""
+    return [address.addr_spec for address in parse_addresses(text)] == [text]
 
 
 class _Subject(UniqueUnstructuredHeader):
@@ -223,14 +234,14 @@ class RequestMail(RequestNotifier):
 
     def address_of(self, person: Respondent) -> str | None:
         """Return the user's ID or name if it is an email address."""
-        return next((text for text in (person.id, person.name) if "@" in text and " " not in text), None)
+        return next((text for text in (person.id, person.name) if _is_bare_address(text)), None)
 
     def reached(self, addresses: Collection[str]) -> Mapping[str, Collection[str]]:
         """Return the inbox of each address. A list of addresses counts as shared."""
         destinations: dict[str, Collection[str]] = dict.fromkeys(addresses, ())
         for address in addresses:
-            inboxes = [inbox.casefold() for _, inbox in getaddresses([address])]
-            if len(inboxes) == 1 and inboxes[0]:
+            inboxes = [parsed.addr_spec.casefold() for parsed in parse_addresses(address)]
+            if len(inboxes) == 1:
                 destinations[address] = inboxes
         return destinations
 
@@ -247,9 +258,12 @@ class RequestMail(RequestNotifier):
 
     def send(self, letter: Notification, subject: str, context: Context) -> str:
         """Send one multipart email."""
+        recipients = parse_addresses(letter.address)
+        if not recipients:
+            raise NotSent(f"{letter.address!r} is not an email address, or a list of them")
         message = EmailMessage(policy=_POLICY)
         message["Subject"] = " ".join(subject.split())
-        message["To"] = letter.address
+        message["To"] = recipients
         message["Date"] = localtime()
         domain = (urlsplit(letter.page).hostname or "airflow").encode("idna").decode()
         ti = context["ti"]
@@ -272,7 +286,7 @@ class RequestMail(RequestNotifier):
             message.add_alternative(html, subtype="html")
             if len(message.as_bytes()) <= MAX_BYTES:
                 break
-        inboxes = [inbox for _, inbox in getaddresses([str(message["To"])])]
+        inboxes = [recipient.addr_spec for recipient in recipients]
         if failure := get_report(context).retried.get(_get_recipient_key(letter)):
             inboxes = [inbox for inbox in inboxes if inbox in failure.inboxes] or inboxes
         if refused := mail.send_email(self.smtp_conn_id, message, self.from_email, inboxes):

@@ -19,7 +19,8 @@ if TYPE_CHECKING:
     from airflow.sdk import Context
 
 #: Teams accepts 28 KB per message. It counts UTF-16, which takes two bytes for most characters.
-MAX_CHARS = 13_000
+MAX_BYTES = 27_500
+MAX_CHARS = MAX_BYTES // 2
 #: Teams shows six buttons, and one of them opens the request.
 MAX_OPTIONS = 5
 _TRUNCATED = "This text is truncated. Open the request to read all of it."
@@ -43,23 +44,26 @@ class RequestTeamsMessage(RequestNotifier):
     def send(self, letter: Notification, subject: str, context: Context) -> None:
         """Post one card."""
         for card in self._iter_shorter_cards(letter, subject, context):
-            if len(card) <= MAX_CHARS:
+            if max(len(card.encode()), len(card.encode("utf-16-le"))) <= MAX_BYTES:
                 break
         http.post_json(BaseHook.get_connection(letter.address), card.encode(), query=_URL_PARAMETERS)
 
     def _iter_shorter_cards(self, letter: Notification, subject: str, context: Context) -> Iterator[str]:
-        """Yield the whole card, then one without long tables, and then ever shorter starts of its text."""
+        """Yield the whole card, then one without long tables, and then ever shorter starts of its text.
+
+        All have the same buttons, which open a page with the whole request.
+        """
+        links = _list_links(letter)
         versions = [letter]
         if self.text == TEXT:
             unaligned = letter.for_chat(MAX_CHARS)
             versions = [unaligned, unaligned.summarized()]
         for version in versions:
             text, facts = self._write_text(version, context)
-            links = _list_links(version)
             yield _build_card(subject, [text, *facts], links)
         max_chars = min(len(text), MAX_CHARS)
         while max_chars := max_chars * 3 // 4:
-            yield _build_card(subject, [truncate_at_word(text, max_chars), _TRUNCATED, *facts], links[-1:])
+            yield _build_card(subject, [truncate_at_word(text, max_chars), _TRUNCATED, *facts], links)
 
     def _write_text(self, letter: Notification, context: Context) -> tuple[str, list[str]]:
         """Return the text, and the lines after it, which are never cut."""
@@ -93,7 +97,13 @@ def _build_card(subject: str, texts: list[str], links: list[tuple[str, str]]) ->
         ],
     }
     attachment = {"contentType": "application/vnd.microsoft.card.adaptive", "content": card}
-    return json.dumps({"type": "message", "attachments": [attachment]})
+    message = {"type": "message", "attachments": [attachment]}
+    # Only a lone surrogate stays escaped, because it cannot be encoded.
+    return (
+        json.dumps(message, ensure_ascii=False, separators=(",", ":"))
+        .encode(errors="backslashreplace")
+        .decode()
+    )
 
 
 def _preserve_spaces(line: str) -> str:

@@ -250,6 +250,18 @@ MISTAKES = [
     ),
     ("silent-reminder", lambda fixed: ask(remind_after=HOUR, notifiers=[print] * fixed)),
     ("notifier-class", lambda fixed: ask(notifiers=RequestMail() if fixed else RequestMail)),
+    (
+        "invalid-address",
+        lambda fixed: ask(
+            notifiers=RequestMail(shared="a@x.org; root@localhost" if fixed else "a@x.org b@x.org")
+        ),
+    ),
+    (
+        "invalid-address",
+        lambda fixed: ask(
+            event_notifiers=[RequestMail(addresses={"ada": "{{ params.to }}" if fixed else "ada"})]
+        ),
+    ),
     ("uncalled-task", lambda fixed: ask(body=pay() if fixed else pay)),
     ("invalid-condition", lambda fixed: ask(approve_if=(lambda context: True) if fixed else lambda: True)),
     (

@@ -17,9 +17,12 @@ import pytest
 
 pytest.importorskip("airflow.sdk", reason="needs Airflow")
 
-from airflow.sdk import DAG
+import pendulum
+from airflow.sdk import DAG, Asset
+from airflow.timetables.assets import AssetOrTimeSchedule
+from airflow.timetables.trigger import CronTriggerTimetable, MultipleCronTriggerTimetable
 from dev.harness import TIMEOUT, build_event, mock_supervisor
-from dev.receivers import run_mail_server, run_web_server
+from dev.receivers import build_smtp_environment, run_mail_server, run_web_server
 from dev.slack_workspace import serve_workspace
 from tests.rules.play import aged, suspended_with
 
@@ -33,6 +36,7 @@ from airflow_handoff.notifications import builder as builder_module
 from airflow_handoff.notifications.base import NotSent, RequestNotifier, truncate_at_word
 from airflow_handoff.notifications.builder import NothingAsked, Notification, build_notifications
 from airflow_handoff.notifications.content import INCOMPLETE_NOTICE
+from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.notifications.teams import RequestTeamsMessage
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLOperator
 
@@ -194,7 +198,6 @@ def test_failed_recipient_does_not_block_the_others() -> None:
 def test_email_has_text_and_html_with_working_links(monkeypatch: pytest.MonkeyPatch) -> None:
     """An ID that is an email address needs no mapping, and HTML is escaped."""
     pytest.importorskip("airflow.providers.smtp")
-    from airflow_handoff.notifications.smtp import RequestMail
 
     with run_mail_server() as (port, caught):
         extra = json.dumps({"disable_ssl": True, "disable_tls": True})
@@ -583,7 +586,6 @@ def test_emails_describe_each_event(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_failed_delivery_is_retried(monkeypatch: pytest.MonkeyPatch) -> None:
     """The request shows the failure until delivery succeeds."""
     pytest.importorskip("airflow.providers.smtp")
-    from airflow_handoff.notifications.smtp import RequestMail
 
     def connect(port: int) -> None:
         extra = {"disable_ssl": True, "disable_tls": True, "from_email": "airflow@example.org"}
@@ -695,10 +697,10 @@ def test_email_names_logical_date_run_deadline_and_values(monkeypatch: pytest.Mo
     day = datetime(2025, 3, 4, tzinfo=UTC)
     asked["dag_run"] = SimpleNamespace(run_type="backfill", logical_date=day, start_date=NOW)
     smtp.RequestMail(shared="team@example.org")(asked)
-    assert all("2025-03-04" in message["Subject"] for message in sent)
+    assert all("(Mar 4, 2025)" in message["Subject"] for message in sent)
     for part in ("plain", "html"):
         shared, personal = (message.get_body((part,)).get_content() for message in sent)
-        assert "Jan 1, 2026, 13:00" in personal
+        assert "Jan 1, 2026, 1:00\u202fPM UTC" in personal
         assert "If there is no decision by then, the whole process fails." in personal
         assert ("1,234,567.8" in personal, "1,234,567.8" in shared, "hunter2" in personal) == (
             True,
@@ -717,7 +719,7 @@ def test_teams_gets_a_card_with_link_buttons(monkeypatch: pytest.MonkeyPatch, bo
             monkeypatch.setenv(f"AIRFLOW_CONN_{name}", json.dumps({"conn_type": "http", "host": url}))
         RequestTeamsMessage(shared="channel", addresses={"bob": "bob"})(context(BOB, body=body))
     channel, personal = (json.loads(one["body"])["attachments"][0]["content"] for one in caught)
-    assert all(2 * len(one["body"]) < 28_000 for one in caught)
+    assert all(len(one["body"].decode().encode("utf-16")) < 28_000 for one in caught)
     assert "token=" not in str(channel)
     assert ["Do not forward" in str(card) for card in (channel, personal)] == [False, True]
     assert "requested by" in str(personal)
@@ -769,7 +771,6 @@ def test_slack_uses_custom_text_and_stays_within_the_size_limit(monkeypatch: pyt
 
 def test_message_ids_of_a_long_host_are_not_encoded(monkeypatch: pytest.MonkeyPatch) -> None:
     """Email clients thread by the raw headers."""
-    from airflow_handoff.notifications.smtp import RequestMail
 
     sent: list[str] = []
     monkeypatch.setattr(
@@ -832,3 +833,104 @@ def test_address_is_not_looked_up_for_a_missing_email():
 
     DirectoryMessage()(context(BOB))
     assert user_ids == ["bob"]
+
+
+@pytest.fixture
+def mailbox(monkeypatch):
+    """Yield the emails that a mail server gets, and the inboxes that they are for."""
+    inboxes = []
+    with run_mail_server(inboxes=inboxes) as (port, emails):
+        for name, value in build_smtp_environment(port).items():
+            monkeypatch.setenv(name, value)
+        yield SimpleNamespace(emails=emails, inboxes=inboxes)
+
+
+def test_semicolons_separate_addresses(mailbox):
+    """The header has commas."""
+    RequestMail(shared="books@example.org; Tax <tax@corp.local>")(context())
+    assert mailbox.inboxes == ["books@example.org", "tax@corp.local"]
+    assert mailbox.emails[0]["To"] == "books@example.org, Tax <tax@corp.local>"
+
+
+@pytest.mark.parametrize("address", ["a@example.org b@example.org", "{{ params.number }}", "{{ '' }}"])
+def test_an_unreadable_address_is_a_failed_delivery(mailbox, address):
+    """The other recipients get their email."""
+    with pytest.raises(NotSent, match=r"1 of 2 .* is not an email address"):
+        RequestMail(shared=address)(context(ADA))
+    assert mailbox.inboxes == [ADA.id]
+
+
+MONTHLY = "0 0 1 * *"
+BERLIN = "Europe/Berlin"
+
+
+@pytest.mark.parametrize(
+    "build_schedule",
+    [
+        lambda: MONTHLY,
+        lambda: timedelta(days=1),
+        lambda: CronTriggerTimetable(MONTHLY, timezone=BERLIN),
+        lambda: MultipleCronTriggerTimetable(MONTHLY, timezone=BERLIN),
+        lambda: AssetOrTimeSchedule(
+            timetable=CronTriggerTimetable(MONTHLY, timezone=BERLIN), assets=Asset("a")
+        ),
+    ],
+    ids=["cron", "interval", "timetable", "several", "assets"],
+)
+def test_times_are_in_the_zone_of_the_schedule(mailbox, build_schedule):
+    """A timetable's zone takes precedence over the Dag's. A webhook's fields stay in UTC."""
+    schedule = build_schedule()
+    dag_zone = BERLIN if isinstance(schedule, str | timedelta) else "America/Chicago"
+    asked = context(ADA, deadline=datetime(2027, 1, 4, 16, 0, 30, tzinfo=UTC))
+    asked["dag"] = DAG("d", schedule=schedule, start_date=pendulum.datetime(2026, 1, 1, tz=dag_zone))
+    asked["dag_run"] = SimpleNamespace(
+        run_type="scheduled", logical_date=datetime(2026, 12, 31, 23, tzinfo=UTC)
+    )
+    RequestMail()(asked)
+    (message,) = mailbox.emails
+    assert message["Subject"].endswith("(Jan 1, 2027)")
+    for part in ("plain", "html"):
+        text = " ".join(message.get_body((part,)).get_content().split())
+        assert "· Jan 1, 2027 ·" in text
+        assert "Jan 4, 2027, 5:00 PM CET" in text
+    asked["dag_run"].logical_date += timedelta(hours=1)
+    (notification,) = build_notifications(asked, shared=["all"])
+    assert notification.logical_date == "Jan 1, 2027, 1:00\u202fAM CET"
+    assert notification.facts["deadline"] == "2027-01-04T16:00:30+00:00"
+
+
+def test_relative_links_get_the_host_of_the_page(mailbox):
+    """The Markdown of a webhook stays as it is."""
+    body = "![Sales](/charts/sales.png) [Runs](../dags) [Other](//other.example/a) <mailto:a@example.org>"
+    RequestMail()(context(ADA, body=body))
+    text, html = (mailbox.emails[0].get_body((part,)).get_content() for part in ("plain", "html"))
+    (notification,) = build_notifications(context(body=body), shared=["all"])
+    for url in ("airflow.example/charts/sales.png", "airflow.example/prod/dags", "other.example/a"):
+        assert f'href="https://{url}"' in html
+        assert f"(https://{url})" in text
+        assert f"(https://{url})" in notification.for_chat(1000).body_text
+    assert 'href="mailto:a@example.org"' in html
+    assert notification.facts["body"] == body
+
+
+@pytest.mark.parametrize(
+    ("body", "is_whole"),
+    [
+        ("я" * 2_600, True),
+        ("я" * 11_000, True),
+        ("я" * 15_000, False),
+        ("字" * 11_000, False),
+        ("🙂" * 8_000, False),
+    ],
+    ids=["short", "long", "too long", "three bytes", "four bytes"],
+)
+def test_a_teams_card_is_measured_in_bytes_and_keeps_its_buttons(monkeypatch, body, is_whole):
+    """JSON's escapes would take six bytes for each letter."""
+    with run_web_server() as (url, caught):
+        monkeypatch.setenv("AIRFLOW_CONN_BOB", json.dumps({"conn_type": "http", "host": url}))
+        RequestTeamsMessage(addresses={"bob": "bob"})(context(BOB, body=body))
+    payload = caught[0]["body"]
+    card = json.loads(payload)["attachments"][0]["content"]
+    assert (body in str(card), "truncated" in str(card)) == (is_whole, not is_whole)
+    assert [action["title"] for action in card["actions"]] == ["Approve", "Reject", "Review request"]
+    assert max(len(payload), len(payload.decode().encode("utf-16"))) < 28_000

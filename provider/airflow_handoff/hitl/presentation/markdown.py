@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import re
 from collections.abc import Iterator, Sequence
 from html import escape
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any, NamedTuple
+from urllib.parse import urljoin
 
 from airflow_handoff._utils.text import measure_width
 from airflow_handoff.hitl.presentation.addresses import is_web_address
@@ -39,6 +41,7 @@ _AFTER_WWW = re.compile(r"[\w-]+(?:\.[\w-]+)+(?:/[^\s<]*[^\s<.,:;!?)])?")
 _MAX_ADDRESS_CHARS = 10_000
 #: A path on the host that serves the page.
 OWN_HOST = re.compile(r"/(?![/\\])")
+_SCHEME = re.compile(r"[a-zA-Z][\w+.-]*:")
 #: Longer code blocks are not highlighted, because some lexers take quadratic time.
 _MAX_HIGHLIGHTED_CHARS = 5_000
 #: The languages that are highlighted.
@@ -127,15 +130,30 @@ def _replace_images(parts: Sequence[Token], *, on_page: bool) -> Iterator[Token]
             yield Token("link_close", "a", -1)
 
 
-def render_html(text: str | None, limit: int | None = MAX_CHARS, *, on_page: bool = False) -> str:
+def _resolve_links(tokens: Sequence[Token], base_url: str) -> None:
+    """Make relative links and images absolute, as a browser would on the page at *base_url*."""
+    for part in (part for token in tokens for part in token.children or ()):
+        for name in part.attrs.keys() & {"href", "src"}:
+            target = str(part.attrs[name])
+            if target and not _SCHEME.match(target):
+                with contextlib.suppress(ValueError):
+                    part.attrs[name] = urljoin(base_url, target)
+
+
+def render_html(
+    text: str | None, limit: int | None = MAX_CHARS, *, on_page: bool = False, base_url: str = ""
+) -> str:
     """Render up to *limit* characters of Markdown as safe HTML. Raw HTML in the input is escaped.
 
     :param on_page: Whether the API server serves the HTML, with Handoff's stylesheet.
+    :param base_url: The URL that links are relative to, for a message.
     """
     if not text:
         return ""
     parser = _get_parser(for_html=True, on_page=on_page)
     tokens = parser.parse(text[:limit])
+    if base_url:
+        _resolve_links(tokens, base_url)
     for token in tokens:
         if token.children:
             token.children = list(_replace_images(token.children, on_page=on_page))
@@ -202,10 +220,13 @@ _LIST = rf"- {_LINE}(?:\n- {_LINE})*(?!\n\n- )"
 _WITHOUT_MARKUP = re.compile(rf"(?:(?:{_PARAGRAPH}|{_LIST})(?:\n\n(?=.)|\Z))+")
 
 
-def render_text(text: str | None, limit: int | None = MAX_CHARS, *, aligned: bool = True) -> str:
+def render_text(
+    text: str | None, limit: int | None = MAX_CHARS, *, aligned: bool = True, base_url: str = ""
+) -> str:
     """Render up to *limit* characters of Markdown as plain text.
 
     :param aligned: Whether to pad the columns of tables, which needs a monospaced font.
+    :param base_url: The URL that links are relative to, for a message.
     """
     if not text:
         return ""
@@ -216,6 +237,8 @@ def render_text(text: str | None, limit: int | None = MAX_CHARS, *, aligned: boo
     from markdown_it.tree import SyntaxTreeNode
 
     tokens = _get_parser().parse(text[:limit])
+    if base_url:
+        _resolve_links(tokens, base_url)
     for token in tokens:
         token.meta["aligned"] = aligned
     return _render_blocks(SyntaxTreeNode(tokens))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from datetime import UTC, datetime, time
+from datetime import UTC, datetime, time, tzinfo
 from typing import NamedTuple
 
 from airflow_handoff.hitl.fields import Formats
@@ -21,6 +21,7 @@ class Origin(NamedTuple):
     :param dag_name: The display name of its Dag.
     :param item_name: Its rendered map index.
     :param is_name_shared: Whether the reader could take the Dag's name for that of another Dag.
+    :param schedule_zone: The time zone of its timetable, if that is known.
     """
 
     dag_id: str
@@ -33,13 +34,13 @@ class Origin(NamedTuple):
     run_type: str | None = None
     logical_date: datetime | None = None
     is_name_shared: bool = False
+    schedule_zone: tzinfo = UTC
 
     def describe(self, formats: Formats) -> str:
         """Return a line such as ``Monthly payments · Jan 1, 2027 · item 3``."""
         name = format_dag_name(self.dag_id, self.dag_name)
         parts = [f"{name} ({self.dag_id})" if self.is_name_shared else name, self.partition_key]
-        if self.logical_date and self.run_type in ("scheduled", "backfill"):
-            parts.append(_format_schedule(self.logical_date, formats))
+        parts.append(self.format_schedule(formats))
         if not _GENERATED_RUN_ID.match(self.run_id):
             parts.append(self.run_id)
         if self.map_index >= 0:
@@ -48,15 +49,16 @@ class Origin(NamedTuple):
             parts.append(f"iteration {self.iteration}")
         return " · ".join(filter(None, parts))
 
+    def format_schedule(self, formats: Formats) -> str:
+        """Return the date of a scheduled run. A daily one has its own day, wherever the reader is."""
+        if self.logical_date is None or self.run_type not in ("scheduled", "backfill"):
+            return ""
+        local = self.logical_date.astimezone(self.schedule_zone)
+        if local.time() == time():
+            return format_day(local.date(), formats)
+        return format_datetime(self.logical_date, formats)
+
 
 def format_dag_name(dag_id: str, display_name: str | None) -> str:
     """Return a Dag's display name, or else its ID in words."""
     return display_name if display_name and display_name != dag_id else humanize_id(dag_id)
-
-
-def _format_schedule(timestamp: datetime, formats: Formats) -> str:
-    """Name a daily run by its own day, which is not the previous one west of Greenwich."""
-    utc_time = timestamp.astimezone(UTC)
-    if utc_time.time() == time():
-        return format_day(utc_time.date(), formats)
-    return format_datetime(timestamp, formats)

@@ -14,6 +14,8 @@ from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import CALLBACK_ID, delegation
 from airflow_handoff.hitl.delivery import revocations
 from airflow_handoff.hitl.delivery.token import LinkClaim
+from airflow_handoff.hitl.fields import MESSAGE_FORMATS
+from airflow_handoff.hitl.fields.temporal import format_datetime
 from airflow_handoff.hitl.policy import Excluded, Rules, needed_approvals
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
@@ -41,7 +43,8 @@ def find_link_denial(user: SignedUser, dag_id: str) -> str | None:
     variable_value = variables.read_from_database(revocations.VARIABLE)
     names = identity.list_aliases(accounts.Account.from_user(resolve_account(user) or user))
     if revoked_at := revocations.find_revocation_time(variable_value, (*names, claim.user), claim.created_at):
-        return f"All links of {approver.name} created before {revoked_at:%Y-%m-%d %H:%M} UTC were revoked."
+        time = format_datetime(revoked_at.replace(second=0, microsecond=0), MESSAGE_FORMATS)
+        return f"All links of {approver.name} created before {time} were revoked."
     try:
         account = accounts.load_active_user(approver.id, approver.name)
     except accounts.AccountNotFound as error:
