@@ -115,10 +115,8 @@ Notifications:
       {hitl.delivery.slack.MAX_TEXT_CHARS} in Slack
     - The message is shortened, and links to the page instead of having answer buttons.
   - - Teams card
-    - >-
-      {notifications.teams.MAX_BYTES} bytes in UTF-8 or UTF-16, which is about 11,000 Latin or Cyrillic letters in
-      long paragraphs
-    - The text is shortened. The buttons remain.
+    - "{notifications.teams.MAX_BYTES} bytes, at least two per character"
+    - Its text is shortened.
   - - Email with the default template
     - "{notifications.smtp.MAX_BYTES} bytes"
     - Long lists are omitted, so that Gmail does not clip it.

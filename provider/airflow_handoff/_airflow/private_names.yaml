@@ -56,3 +56,5 @@ airflow.serialization.serialized_objects:
   - _operator_name
   - _task_display_name
   - _task_module
+airflow.timetables._cron: [_timezone]
+airflow.timetables.trigger: [_timetables]

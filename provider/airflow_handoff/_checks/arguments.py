@@ -116,7 +116,7 @@ def find_notifier_classes(request: RequestTask) -> Problems:
 
 
 def find_invalid_addresses(request: RequestTask) -> Problems:
-    """An address in ``addresses`` or ``shared`` of a ``RequestMail`` cannot be read, so it gets no email."""
+    """An address of a ``RequestMail`` cannot be read."""
     notifiers = [value for value in _list_notifier_values(request) if hasattr(value, "uses_account_emails")]
     if not notifiers:
         return

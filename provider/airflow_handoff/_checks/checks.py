@@ -189,8 +189,7 @@ CHECKS = (
     ),
     Check(
         "invalid-address",
-        "Write it as in `ada@example.org`, with commas or semicolons between addresses. Put a name that has "
-        "a comma in double quotes.",
+        "Write it as in `ada@example.org`, with commas between addresses.",
         arguments.find_invalid_addresses,
     ),
     Check("uncalled-task", "Call it, as in `body=describe()`.", arguments.find_uncalled_arguments),
