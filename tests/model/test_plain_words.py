@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import html
 import re
+from datetime import UTC, datetime, timedelta
 
 from airflow.sdk import Param
 from airflow.sdk.definitions._internal.contextmanager import DagContext
+from dev import rows
 from dev.payments import Payments, add_step
 from tests.model.reviews import Page, Review, link, payments
 
@@ -15,6 +17,7 @@ from airflow_handoff.operators.hitl import ApprovalOperator, HITLEntryOperator
 
 _JARGON = re.compile(
     r"(?i:\b(?:dags?|tasks?|runs?|xcoms?|clear(?:ed)?|attempts?|sha-256|quorum|counted|(?:in)?valid)\b)"
+    r"|(?i:\b(?:assets?|backfills?|released|keys)\b)|, \d of \d\b(?! approval)"
     r"|\b(?:ada|bob|cleo|rita)\b|\d{4}-\d\d-\d\d|\b[0-9a-f]{16}|\w_\w"
 )
 _HIDDEN = re.compile(
@@ -63,6 +66,59 @@ def test_a_quorum_from_the_inbox_to_the_record(airflow):
         check(run.open("admin", url))
     assert run.clear("review", include_downstream=True).is_success
     assert "Already done, and may be repeated: Pay." in check(run.open("ada"))
+
+
+def test_unfiltered_lists_and_a_batch_of_requests_that_no_user_has_made(airflow):
+    airflow.delete_requests()  # Other tests leave requests with subjects of their own.
+    run = Review(airflow, 5, assigned_users=["ada", "bob"], required_approvals=2, notifiers=RequestMail())
+    sent_count = len(airflow.emails)
+    for run_id, run_type in (("A", "asset_triggered"), ("B", "backfill"), ("C", "operator_triggered")):
+        body = {"dag_run_id": run_id, "logical_date": None}
+        assert airflow.call("rita", "POST", run.path.removesuffix("/R"), json=body).is_success
+        rows.change_run(run.dag_id, run_id, run_type=run_type, triggering_user_name=None)
+    airflow.advance(run.dag_id)
+    emails = [
+        read_plain_text(email.get_body(("html",)).get_content()) for email in airflow.emails[sent_count:]
+    ]
+    assert any("requested by a data update" in text for text in emails)
+    assert "requested by a data update" in check(run.open("ada", run.url.replace("run_id=R", "run_id=A")))
+    assert "No requests match" in check(run.open("ada", "/handoff/inbox?text=nothing"))
+    for user, receipt in (
+        ("ada", "Others must also answer them. No requests"),
+        ("bob", "requests. No requests"),
+    ):
+        for view in ("votes", "all"):
+            check(run.open(user, f"/handoff/inbox?view={view}"))
+        inbox = run.open(user, "/handoff/inbox")
+        assert "a data update" in check(inbox)
+        for control in inbox.controls:
+            control |= {"checked": None} if control.get("name") == "request" else {}
+        assert receipt in check(inbox.enter("option", "Approve").press("Apply to selected"))
+        airflow.advance(run.dag_id)
+    check(run.open("rita", "/handoff/inbox?view=asked"))
+    assert "a data update" in check(run.open("ada", "/handoff/history?per_page=4"))
+    check(run.open("ada", run.url.replace("/answer", "/record").replace("run_id=R", "run_id=A")))
+
+
+def test_out_of_office_names_people(airflow):
+    run = Review(airflow, 5, assigned_users=["ada"], notifiers=RequestMail())
+    sent_count = len(airflow.emails)
+    page = run.open("ada", "/handoff/out-of-office").enter("to", "Bob Example")
+    page.enter("last", str(datetime.now(UTC).date() + timedelta(days=2)))
+    assert "Bob Example" in check(page.press("Save delegation"))
+    airflow.advance(run.dag_id)
+    for url in ("/handoff/out-of-office", run.url):
+        assert "Ada Example" in check(run.open("bob", url))
+    texts = [
+        read_plain_text(email.get_body(("html",)).get_content()) for email in airflow.emails[sent_count:]
+    ]
+    assert any("Ada Example" in text for text in texts)
+
+
+def test_a_finished_table(airflow):
+    run = payments(airflow, 3)
+    assert "Approved 3 rows" in check(run.open("ada").press("Approve").press("Approve"))
+    check(run.open("ada", run.url.replace("/answer", "/record")))
 
 
 def test_a_table_and_a_lost_race(airflow):

@@ -300,7 +300,7 @@ def test_every_row_can_be_excluded(airflow):
     """The record and the export list the exclusions."""
     run = payments(airflow, 3)
     summary = run.open("ada").enter("reason", "All wrong").press("Exclude 3").press("Approve")
-    assert "No row is released" in summary.text
+    assert "No row is approved" in summary.text
     summary.press("Approve 0 rows")
     assert released(run) == {}
     assert "Approved 0 of 3 rows" in run.open("ada").text

@@ -140,7 +140,7 @@ def test_unsent_changes_survive_back_a_reload_and_a_closed_tab(run):
 
         log_in(browser, run.stack, "bob")
         browser.open(url)
-        arrive(browser, "Approving releases all 2,000 rows")
+        arrive(browser, "You approve all 2,000 rows")
         assert "restored" not in browser.text()
         enter(browser, "INV-4102, Amount", "2.00")
         assert "Rossi" not in json.dumps(stored(browser))
@@ -197,7 +197,7 @@ def test_downloads_and_unsent_changes_in_airflows_frame(run):
         after(browser, "history.back()", "2 changes")
 
         open_in_frame(page_of(run, "review"), "2 changes")
-        go(browser, "Discard them", "Approving releases all")
+        go(browser, "Discard them", "You approve all")
         assert stored(browser) == []
         assert run.answer("review", "Reject", user="alice").status_code == 200
         run.wait_run()

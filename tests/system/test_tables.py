@@ -78,7 +78,7 @@ def test_a_link_without_javascript_keeps_a_removed_row(run, axe):
         browser.click("button[aria-label='Filter Number']")
         browser.press(*"inv-410", ENTER)
         browser.until("the matches", lambda: "Number contains" in browser.text())
-        go(browser, "Removed 3", "3 of 3")
+        go(browser, "Removed 3", "3 matches")
         enter(browser, "Exclude the change to INV-4101", True)
         go(browser, "Approve…", "You approve 238 rows")
         enter(browser, "why-1", "Still open")
@@ -105,7 +105,7 @@ def test_a_table_is_reviewed_with_the_keyboard_alone(run):
         log_in(browser, run.stack, "alice")
         browser.open(page_of(run, "review"))
         walk(browser, "[name=q]")
-        submit("10 of 10", *"inv-410")
+        submit("10 matches", *"inv-410")
         walk(browser, "[aria-label='INV-4100, Amount']")
         browser.press(*"5.25", ENTER)
         assert browser.run("return document.activeElement.ariaLabel") == "INV-4101, Amount"

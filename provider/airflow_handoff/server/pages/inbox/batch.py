@@ -27,7 +27,6 @@ from airflow_handoff._utils.text import decode_unpadded_base64, format_count_wit
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.temporal import format_datetime
-from airflow_handoff.hitl.policy import needed_approvals
 from airflow_handoff.hitl.presentation.rounds import REQUESTED_CHANGES
 from airflow_handoff.hitl.presentation.status import classify_answer, describe_choice
 from airflow_handoff.hitl.question import APPROVE, COMMENT, REJECT
@@ -63,10 +62,10 @@ _LACKS_COMMENT = "requires a comment. It is still selected, so type one and appl
 class AnswerResult(NamedTuple):
     """The result for one request.
 
-    :param text: The error, or the voting progress.
+    :param text: Why the answer was not saved.
     :param page_url: The URL of a request that must be reviewed individually, or that a colleague has decided.
     :param is_delayed: Whether the answer must be sent again.
-    :param is_vote: Whether the answer is one of several that the request needs.
+    :param is_vote: Whether the request still needs the answers of other users.
     :param requests_changes: Whether the answer asks for a new draft.
     :param lacks_comment: Whether the same answer with a comment would be accepted.
     """
@@ -369,14 +368,8 @@ def _build_skipped_result(name: str, reason: str, page_url: str) -> AnswerResult
 
 
 def _build_saved_result(accepted_answer: AcceptedAnswer, option: str) -> AnswerResult:
-    """Return the result of a saved answer, with its progress only if *option* needs several votes."""
     state = accepted_answer.request.state
-    if state is None or state.policy is None:
-        return AnswerResult(is_saved=True, text="")
-    needed = state.policy.required_rejections if option == REJECT else needed_approvals(state.policy)
-    result = AnswerResult(
-        is_saved=True, text="", requests_changes=option == REJECT and state.offers_final_rejection
+    requests_changes = option == REJECT and state is not None and state.offers_final_rejection
+    return AnswerResult(
+        is_saved=True, text="", is_vote=accepted_answer.needs_others, requests_changes=requests_changes
     )
-    if needed <= 1 or not accepted_answer.progress:
-        return result
-    return result._replace(text=accepted_answer.progress, is_vote=True)

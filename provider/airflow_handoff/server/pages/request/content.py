@@ -63,6 +63,7 @@ class Content:
     :param too_long: The fields that are too large to correct.
     :param calculated: The calculated cells of each editable list, by field and label.
     :param recalculated: Whether a correction changes other values.
+    :param totals: The calculated fields beside a table, which a change to its rows outdates.
     """
 
     body: str = ""
@@ -76,6 +77,7 @@ class Content:
     too_long: Collection[str] = ()
     calculated: Mapping[str, Mapping[str, Sequence[str]]] = field(default_factory=dict)
     recalculated: bool = False
+    totals: str = ""
 
 
 def read_request_files(request: StoredRequest) -> RequestFiles:
@@ -151,7 +153,13 @@ def _build_result_content(
         *(key for key in shown_result.edited if to_field_name(key) in calculated_columns),
     )
     keys_in_form = tuple(key for key in keys_in_form if to_field_name(key) not in oversized_fields)
+    totals = ""
+    if is_pending and shown_result.table and (computed_keys := result.list_computed_fields(shown_result)):
+        other_keys = json.loads(shown_result.value or "{}").keys() - computed_keys
+        totals = result.render_result(shown_result, formats, other_keys, layout=Layout.PAGE)
+        keys_in_form += tuple(computed_keys)
     return Content(
+        totals=render_markdown(totals, limit=None),
         comparison=_build_comparison(shown_result, formats),
         has_lone_text=result.has_lone_text(shown_result),
         repeats_inputs=is_pending and _has_concealed_text(shown_result, state.question.form),

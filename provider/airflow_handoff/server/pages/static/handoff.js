@@ -260,7 +260,6 @@
   addEventListener("DOMContentLoaded", () => {
     root.inert = "reloading" in root.dataset;
     all("[data-delay]").forEach(countDown);
-    for (const tab of all(".tabs [aria-current]")) tab.parentElement.scrollLeft = tab.offsetLeft - innerWidth / 2;
     all(".actions.sticky").forEach(reserveSpace);
     all("#answer").forEach(watchChanges);
     all("[data-all]").forEach(enhanceList);

@@ -25,6 +25,8 @@ from airflow_handoff.server.pages.unsent.table_input import (
 )
 
 PAGE_ROWS = 100
+#: A table with at most this many rows is read at a glance, and needs no search or filters.
+_FEW_ROWS = 5
 #: The controls of one page and the text in them, which must fit the limit for a request body.
 _MAX_PAGE_CONTROLS = 1_000
 _MAX_PAGE_BYTES = 32 * 1024
@@ -132,6 +134,22 @@ class Grid:
     def editable(self) -> Sequence[str]:
         """The columns that have controls."""
         return () if self.read_only else self.review.table.editable
+
+    @property
+    def is_small(self) -> bool:
+        """Whether all its rows are in view."""
+        is_filtered = self.selection.query or self.selection.active_filters
+        return len(self.index.keys) <= _FEW_ROWS and not is_filtered and len(self.lines) == self.paging.total
+
+    @functools.cached_property
+    def has_cards(self) -> bool:
+        """Whether a narrow screen shows each row as a card, because its controls would be out of sight."""
+        return not self.read_only and bool(self.editable or self.review.table.allow_exclude)
+
+    @property
+    def has_notes(self) -> bool:
+        """Whether a row of this page was changed or excluded."""
+        return any(line.authors or line.reason for line in self.lines)
 
     @functools.cached_property
     def numeric(self) -> set[str]:

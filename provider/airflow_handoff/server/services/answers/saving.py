@@ -18,7 +18,7 @@ from airflow_handoff._store import answers
 from airflow_handoff.hitl.approvers import was_admitted
 from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.verdict import Counted, Decision, Rejected, Revised, apply_decision
+from airflow_handoff.hitl.verdict import Approved, Counted, Decision, Rejected, Revised, apply_decision
 from airflow_handoff.hitl.votes import compute_progress, describe_tally
 from airflow_handoff.server.services import telemetry
 from airflow_handoff.server.services.answers.validation import (
@@ -51,11 +51,15 @@ class ValidatedAnswer(NamedTuple):
 
 @dataclass(frozen=True)
 class AcceptedAnswer:
-    """A stored answer, with the response body in Airflow's format and the voting progress."""
+    """A stored answer, with the response body in Airflow's format and the voting progress.
+
+    :param needs_others: Whether it is a vote that neither decides the request nor ends its round.
+    """
 
     response: Mapping[str, Any]
     request: StoredRequest
     progress: str | None = None
+    needs_others: bool = False
 
 
 def _describe_progress(request: StoredRequest, decision: Decision | None) -> str | None:
@@ -148,5 +152,8 @@ def save_answers(
             "responded_by": answer.respondent,
             "responded_at": to_jsonable_python(write_result),
         }
-        results.append(AcceptedAnswer(response, request, _describe_progress(request, decision)))
+        needs_others = isinstance(decision, Counted) and not isinstance(
+            decision, Approved | Rejected | Revised
+        )
+        results.append(AcceptedAnswer(response, request, _describe_progress(request, decision), needs_others))
     return results

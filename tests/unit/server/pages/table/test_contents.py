@@ -166,3 +166,15 @@ def test_user_text_stays_text(open_request):
         r"attachment; filename=\"[\w .-]+\"; filename\*=UTF-8''[\w.%-]+",
         download.headers["content-disposition"],
     )
+
+
+@pytest.mark.parametrize(("count", "has_tools"), [(5, False), (6, True)])
+def test_only_a_longer_table_has_a_search_and_filters(open_request, count, has_tools):
+    """No table has paging for one page, or a column for changes that nobody has made."""
+    page = open_invoices(open_request, count).open_page()
+    assert ["hidden" not in page.can_press(label) for label in ("Filter Amount", "Change all")] == [
+        has_tools
+    ] * 2
+    assert ('<div class="search">' in page.response.text) == has_tools
+    assert (f"of {count}" in page.text, "Changed by" in page.table()[0]) == (False, False)
+    assert page.enter("INV-4100, Amount", "12").press("Number").table()[0]["Changed by"] == "you"
