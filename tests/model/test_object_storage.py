@@ -185,11 +185,11 @@ def test_an_outage_is_not_a_loss(airflow, store, cli, tmp_path):
 
     store.reads.clear()
     page = run.open("ada")
-    assert (page.status, page.text.count("cannot be shown"), len(store.reads)) == (200, 2, 1)
+    assert (page.status, page.text.count("Cannot be opened now"), len(store.reads)) == (200, 2, 1)
     page = earlier_page.enter("comment", "Checked by phone").press("Approve")
     assert (page.status, len(store.reads), run.state("review")) == (503, 2, "pending")
     assert page.control("comment")["value"] == "Checked by phone"
-    assert "cannot be read" not in page.text
+    assert "“scan.jpg” cannot be opened" not in page.text
     assert "secret-host" not in page.response.text + response.text
 
     store.is_down = False

@@ -81,7 +81,6 @@ READS = [
     Read("/inbox", "view=all", PENDING, READERS),
     Read("/next", "", "task_id=purchase", APPROVERS),
     Read("/badge.svg", "fresh=1", ">1<", APPROVERS),
-    Read("/changes", RUN + "&task_id=purchase", "has changed", READERS),
     Read("/progress", RUN, PENDING, APPROVERS),
     Read("/progress/next", RUN, "task_id=purchase", APPROVERS),
     Read("/progress", "dag_id={dag_id}&run_id=R", "has finished", READERS),

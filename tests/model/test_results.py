@@ -300,7 +300,7 @@ def test_an_approver_learns_that_the_request_was_reopened(airflow):
     sent = text_of(run.submit(link, **edits).text)
     assert ("Approved" in sent, "Nothing more" in sent, "being checked" in sent) == (False, False, True)
     airflow.advance(run.dag_id)
-    assert "Your answer was not accepted: net and VAT must add up to gross." in run.email()[0]
+    assert "Your answer was not accepted: Net and VAT must add up to gross." in run.email()[0]
     for page in (run.get(link, None), run.get(run.url)):
         assert "Net and VAT must add up to gross." in page.text
         assert Forms(page.text).forms[0][1].items() >= {"field-0": "90.00", "comment": "Discount"}.items()

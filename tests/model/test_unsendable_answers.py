@@ -45,6 +45,7 @@ def test_an_upload_that_cannot_be_stored_stops_the_timeout_if_its_user_was_answe
     assert response.status_code == 503
     store.is_down = False
     was_answering = channel != "only chosen"
-    assert ("tried to answer" in run.open("ada").text) == was_answering
+    assert ("Your answer was not saved" in run.open("ada").text) == was_answering
+    assert ("tried to answer" in run.open("bob").text) == was_answering
     time_out(run)
     assert run.paid == ([] if was_answering else ["A"])

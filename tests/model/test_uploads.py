@@ -305,7 +305,7 @@ def test_a_changed_object_can_be_neither_approved_nor_read(airflow, store):
     with pytest.raises(FileUnreadable, match=r"contract\.pdf"):
         UploadedFile(**value).read_bytes()
     page = run.open("bob")
-    assert "cannot be read" in page.text
+    assert "Cannot be opened" in page.text
     submit(page, "Approve", field_1=("contract.pdf", PDF))  # The same file repairs the object.
     assert run.paid[0].signed.read_bytes() == PDF
 

@@ -230,14 +230,21 @@ def copy_latest_row(record: RequestRecord) -> None:
             session.execute(insert(table).values({**values, "ti_id": own_id}))
 
 
-def read_successful_instances(record: RequestRecord, task_ids: Iterable[str]) -> list[tuple[str, int]]:
-    """Return the task ID and map index of those tasks in a request's run that succeeded in any attempt."""
+def read_successful_instances(
+    record: RequestRecord, task_ids: Iterable[str], *, only_current: bool = False
+) -> list[tuple[str, int]]:
+    """Return the task ID and map index of those tasks in a request's run that succeeded in any attempt.
+
+    :param only_current: Whether to leave out those that were cleared since.
+    """
     filters = {"dag_id": record.dag_id, "run_id": record.run_id, "state": "success"}
     names = list(task_ids)
     query = select(TI.task_id, build_map_index_column()).select_from(TI).filter_by(**filters)
     query = query.where(TI.task_id.in_(names))
     if record.iteration:
         query = query.where(func.coalesce(build_iteration_column(), record.iteration) == record.iteration)
+    if only_current:
+        return [(task_id, map_index) for task_id, map_index in fetch_rows(query)]
     rows = fetch_rows(query.execution_options(include_all_attempts=True))
     for id_column in _list_attempt_id_columns()[1:]:
         columns = id_column.table.c

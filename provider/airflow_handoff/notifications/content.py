@@ -14,6 +14,7 @@ from airflow_handoff.hitl.fields import MESSAGE_FORMATS, display, resolve_field_
 from airflow_handoff.hitl.presentation import result
 from airflow_handoff.hitl.presentation.checklist import NameFormatter
 from airflow_handoff.hitl.presentation.description import Description
+from airflow_handoff.hitl.presentation.refusals import describe_reasons
 from airflow_handoff.hitl.presentation.rounds import describe_objection
 from airflow_handoff.hitl.presentation.status import build_task_ending, summarize_ending
 from airflow_handoff.hitl.presentation.text import escape_markdown, truncate_at_word
@@ -184,7 +185,8 @@ def describe_event(
     if invalid and user and invalid.respondent and invalid.respondent.is_same_as(user):
         if result.is_hidden_from_messages(state):  # A validator's message may quote the result.
             return "Still open", ("Your answer was not accepted: open the request to see why.",)
-        return "Still open", (f"Your answer was not accepted: {' '.join(invalid.reasons)}",)
+        reasons = describe_reasons(state.question.form, invalid.reasons)
+        return "Still open", (f"Your answer was not accepted: {reasons}",)
     changes = _describe_corrections(state, format_full_name, is_shared=user is None)
     if changes or state.round > 1:
         lines = [*_announce_round(state, format_full_name), *_truncate_changes(changes)]

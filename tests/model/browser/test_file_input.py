@@ -68,11 +68,12 @@ def test_the_pane_follows_the_chosen_file_and_the_page_says_what_is_in_the_way(
     browser.until("second try", lambda: browser.run("return !!document.querySelector('.obstacle .error')"))
 
     store.is_down = False
-    tab.click("button[value=Approve]")
-    browser.until("pane", lambda: "The third text" in browser.find(".pane").text)
-    assert ("The other text" in browser.text(), "is not ready" in browser.text()) == (False, False)
-    tab.submit("button[value=Approve]")
-    assert "Not sent yet" in browser.text()
+    tab.submit("button[value=Approve]")  # The file is uploaded, and the answer follows it.
+    assert ("Check your changes" in browser.text(), "Not sent yet" in browser.text()) == (True, True)
+    tab.submit("button[value=back]")
+    browser.run(DROP, "fourth.txt", "The fourth text")
+    browser.until("pane", lambda: "The fourth text" in browser.find(".pane").text)
+    assert ("The third text" in browser.text(), "is not ready" in browser.text()) == (False, False)
 
 
 def test_an_error_goes_when_a_file_is_chosen(airflow, site, browser, tmp_path, monkeypatch):

@@ -98,9 +98,13 @@ def test_an_open_page_says_that_its_request_has_closed(run, inbox, site, browser
     place = browser.find("[value=OK]").rect
     with site.lock:
         run.answer("notes", "OK", user="bob")
-    browser.until("notice", lambda: browser.run(SHOW_TAB) or "This request has closed" in browser.text())
+    browser.until(
+        "notice", lambda: browser.run(SHOW_TAB) or "no longer waiting for an answer" in browser.text()
+    )
     assert (inbox.read_value("#field-0"), browser.find("[value=OK]").rect) == ("typed", place)
-    assert inbox.has("#request-changed a[target=_blank]")
+    assert inbox.read_texts(".status") == ["Answered by Bob Example"]
+    inbox.submit("#request-changed button")
+    assert "typed" in inbox.read_texts(".unsent")[0]
 
 
 def test_the_inbox_says_when_the_server_cannot_be_reached(inbox, site, browser):

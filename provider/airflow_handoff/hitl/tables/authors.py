@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
@@ -48,7 +48,9 @@ def list_form_corrections(
     corrections = _attribute_corrections(
         current, votes, lambda values: correction.find_corrections(form, original, values, redact)
     )
-    return [step for change in corrections for step in _split_by_author(change, votes, form, redact)]
+    return _split_by_author(
+        corrections, votes, lambda before, after: correction.find_corrections(form, before, after, redact)
+    )
 
 
 def list_form_reversals(state: RequestState, redact: Redact) -> list[Correction]:
@@ -91,22 +93,34 @@ def _identify_value(step: Correction, value: object) -> Hashable:
 
 
 def _split_by_author(
-    change: Correction, votes: Sequence[Vote], form: correction.Form, redact: Redact
+    corrections: list[Correction], votes: Sequence[Vote], compare_step: CompareStep
 ) -> list[Correction]:
-    """Return each user's own correction of a long text, so that none is blamed for another's words."""
+    """Return each user's own step if several have changed a value, so that none is blamed for another's."""
     correcting_votes = [vote for vote in votes if vote.changed]
-    is_long_text = correction.select_compared_texts(change.kind, change.before, change.after) is not None
-    if len(correcting_votes) < 2 or not is_long_text:
-        return [change]
-    steps = [
-        step.attribute_to(vote)
-        for vote in correcting_votes
-        for step in correction.find_corrections(form, *_split_changes(vote), redact)
-        if step.place == change.place
-    ]
-    if len({step.by for step in steps}) < 2:
-        return [change]
-    return steps
+    if len(correcting_votes) < 2:
+        return corrections
+    steps_by_place = defaultdict[Hashable, list[Correction]](list)
+    for vote in correcting_votes:
+        for step in compare_step(*_split_changes(vote)):
+            steps_by_place[step.place].append(step.attribute_to(vote))
+    result = []
+    for change in corrections:
+        steps = steps_by_place[change.place]
+        # The rows of a list can move, so steps in one place may concern different rows.
+        olds = [*(step.before for step in steps), change.after]
+        is_chain = olds == [change.before, *(step.after for step in steps)]
+        is_shared = change.action == "changed" and len({step.by for step in steps}) > 1
+        result += steps if is_shared and is_chain else [change]
+    return result
+
+
+def list_table_steps(state: RequestState, review: TableReview) -> list[Correction]:
+    """Like :func:`list_table_corrections`, with a step for each user who has changed the same cell."""
+
+    def compare_rows(before: Mapping[str, Any], after: Mapping[str, Any]) -> Iterable[Correction]:
+        return review.compare_patches(Patch.from_form_values(before), Patch.from_form_values(after))
+
+    return _split_by_author(list_table_corrections(state, review), list_current_votes(state), compare_rows)
 
 
 def list_table_corrections(state: RequestState, review: TableReview) -> list[Correction]:

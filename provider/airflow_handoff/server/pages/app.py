@@ -65,8 +65,6 @@ log = logging.getLogger(__name__)
 router = APIRouter()
 #: The path at which Airflow mounts the plugin.
 MOUNT_PATH = "/handoff"
-#: A script that fetches a request page sends this, because the user has not opened the request.
-_POLL_HEADER = "Handoff-Poll"
 
 
 async def _parse_task_key(
@@ -123,13 +121,11 @@ def _build_request_page(
     page = view.build_page(stored_request, user, formats, target, form_data=form_data, error=error)
     account.add_account_content(page, user)
     page.navigation = navigation
-    page.is_answered = is_answered
     if page.status.kind not in ("pending", "approved") and is_offered(stored_request.record, user):
         page.ask_again_url = ask_again.build_url(request, stored_request)
     page.history_url = history.find_history_url(request)
     page.inbox_url = f"{root}/inbox"
     if isinstance(page, PendingPage) and not page.read_only:
-        page.poll_url = changes.build_poll_url(request, stored_request)
         is_awaited = page.disabled.is_awaited and not receipt.has_latest_answer(stored_request, user)
         if is_awaited and _is_opened_by_user(request):
             page.is_taken = Reviewer(user).reserve_request(stored_request)
@@ -139,9 +135,12 @@ def _build_request_page(
     return page
 
 
-def _render_request_page(request: Request, page: RequestPage, user: BaseUser) -> Response:
+def _render_request_page(
+    request: Request, page: RequestPage, record: records.RequestRecord, user: BaseUser
+) -> Response:
+    state = changes.describe_page(page, record)
     header = users.build_header_context(user)
-    return render_page(request, page.template, page.http_status, page=page, **header)
+    return render_page(request, page.template, page.http_status, page=page, page_state=state, **header)
 
 
 def _show_request(
@@ -151,15 +150,19 @@ def _show_request(
     if confirmation:
         page.has_run_changed = forms.is_lookalike(record, confirmation)
         is_own = confirmation.get("back") in ("", build_page_url(request, record))
-        _place_confirmation(page, confirmation, is_own=is_own)
+        _place_confirmation(page, user, confirmation, is_own=is_own)
         if is_own and page.request.status is RequestStatus.NOT_ASKED:  # After "Ask again".
             page.refresh = True
         if is_own and page.is_answered:
-            page.follow = progress.build_follow_links(request, confirmation, read_position(request))
-    return _render_request_page(request, page, user)
+            page.follow = progress.build_follow_links(
+                request, confirmation, read_position(request), record.ti_id
+            )
+    return _render_request_page(request, page, record, user)
 
 
-def _place_confirmation(page: RequestPage, confirmation: dict[str, Any], *, is_own: bool) -> None:
+def _place_confirmation(
+    page: RequestPage, user: BaseUser, confirmation: dict[str, Any], *, is_own: bool
+) -> None:
     """Confirm the user's previous step.
 
     :param is_own: Whether that step concerned the request of this page.
@@ -168,19 +171,28 @@ def _place_confirmation(page: RequestPage, confirmation: dict[str, Any], *, is_o
     page.sent_key = confirmation.get("forget", "")
     if not is_own:
         page.previous = notice
-    elif page.notice:  # The task has already refused the answer.
-        return
     elif not confirmation.get("run"):
-        page.notice = notice
+        page.notice = notice._replace(is_local=True)
+    elif _is_overtaken(page, user):
+        return
     elif page.receipt:
         page.receipt = page.receipt._replace(id="notice", title=f"{receipt.SAVED} {page.receipt.title}")
     else:
         page.previous = notice._replace(text="", link=None)
 
 
+def _is_overtaken(page: RequestPage, user: BaseUser) -> bool:
+    """Return whether something has happened to a request since the user's answer was saved."""
+    if isinstance(page, PendingPage):
+        return bool(page.refusal or page.returned)
+    row = page.request.record.row
+    is_anothers = row is not None and row.responded_by and not receipt.has_latest_answer(page.request, user)
+    return page.receipt is not None and (page.receipt.kind != "good" or bool(is_anothers))
+
+
 def _is_opened_by_user(request: Request) -> bool:
     """Return whether a page will be shown. A script may poll it, and a body can name it as an image."""
-    return _POLL_HEADER not in request.headers and request.headers.get("sec-fetch-dest") != "image"
+    return changes.POLL_HEADER not in request.headers and request.headers.get("sec-fetch-dest") != "image"
 
 
 @router.get("/answer")
@@ -190,6 +202,8 @@ async def answer_page(request: Request, task_key: TaskKeyParam, user: User, sent
     if record is None:
         return await run_in_threadpool(render_record_page, request, task_key, user)
     await _require_read_access(task_key, user)
+    if changes.is_unchanged(request, record):
+        return Response(status_code=204)
     return await run_in_threadpool(_show_request, request, record, user, forms.read_notice(sent, user))
 
 
@@ -200,14 +214,6 @@ def leave_request(request: Request, task_key: TaskKeyParam, user: User) -> Respo
     if record is not None and record.row is not None:
         Reviewer(user).release_request(StoredRequest.from_record_ignoring_errors(record))
     return RedirectResponse(one_by_one.build_list_url(request, read_position(request) or ListQuery()), 303)
-
-
-@router.get("/changes")
-async def report_change(task_key: TaskKeyParam, user: User, version: str = "") -> Response:
-    """Say whether a request has closed or changed since a page showed this version of it."""
-    await _require_read_access(task_key, user)
-    change = await run_in_threadpool(changes.read_change, task_key, version)
-    return JSONResponse(change._asdict())
 
 
 @router.get("/record")
@@ -293,7 +299,7 @@ async def submit_reassignment(request: Request, task_key: TaskKeyParam, user: Us
         page = await run_in_threadpool(_build_request_page, request, stored_request, user, error=conflict)
         page.http_status = error.status
         page.reassignment = dict(form_data)
-        return await run_in_threadpool(_render_request_page, request, page, user)
+        return await run_in_threadpool(_render_request_page, request, page, stored_request.record, user)
     is_verified = await run_in_threadpool(can_verify_user, receiver)
     caveat = ""
     if not is_verified:
@@ -370,7 +376,7 @@ def _render_with_input(
 ) -> Response:
     """Show the page again, with the user's input."""
     page = _build_request_page(request, stored_request, user, form_data, error)
-    return _render_request_page(request, page, user)
+    return _render_request_page(request, page, stored_request.record, user)
 
 
 @router.get("/to/{packed}")

@@ -31,7 +31,7 @@ from airflow_handoff.server.limits import RateLimiter
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.html import build_page_url, get_base_path, render_page
 from airflow_handoff.server.pages.localization import read_browser_formats
-from airflow_handoff.server.pages.request import downloads, file_inputs, media, view
+from airflow_handoff.server.pages.request import changes, downloads, file_inputs, media, view
 from airflow_handoff.server.pages.request.page import OutcomePage, Page, Target
 from airflow_handoff.server.pages.unsent import browser_storage, form_input
 from airflow_handoff.server.presentation import receipt
@@ -270,7 +270,10 @@ def show_link(request: Request) -> Response:
     """Show a link's request. This has no side effects, so email scanners can open it safely."""
     token = QueryParams(request.scope.get(HIDDEN_QUERY_KEY, b"")).get("token", "")
     link = _verify_link(request, token, is_viewing=True)
-    return _render_link_page(request, _load_request(link), link)
+    stored_request = _load_request(link)
+    if not link.is_expired and changes.is_unchanged(request, stored_request.record):
+        return Response(status_code=204)
+    return _render_link_page(request, stored_request, link)
 
 
 @router.get("/link/file")
@@ -321,7 +324,7 @@ def _render_link_page(
         outcome_page = _build_outcome_page(request, stored_request, link, form_data, error)
         if link.is_expired and form_data is None:
             outcome_page.http_status = 410
-        return _render(request, outcome_page, link)
+        return _render(request, outcome_page, stored_request, link)
     file_token = _get_link_keys().sign_file_token(link.token)
     target = _build_target(request, link)._replace(
         file_url=f"{get_base_path(request)}/link/file?token={file_token}",
@@ -336,7 +339,7 @@ def _render_link_page(
         form_data=form_data,
         error=error,
     )
-    return _render(request, page, link)
+    return _render(request, page, stored_request, link)
 
 
 def _build_target(request: Request, link: VerifiedLink) -> Target:
@@ -344,10 +347,11 @@ def _build_target(request: Request, link: VerifiedLink) -> Target:
     return Target(f"{get_base_path(request)}/link", mark, token=link.token)
 
 
-def _render(request: Request, page: Page, link: VerifiedLink) -> Response:
+def _render(request: Request, page: Page, stored_request: StoredRequest, link: VerifiedLink) -> Response:
     name = link.claim.user.name
     header = {"who": name, "display_name": DisplayNames()[name], "by_link": True}
-    return render_page(request, page.template, page.http_status, page=page, **header)
+    state = changes.describe_page(page, stored_request.record)
+    return render_page(request, page.template, page.http_status, page=page, page_state=state, **header)
 
 
 def _build_outcome_page(
@@ -459,7 +463,6 @@ def _render_confirmation(
     if record is not None:
         current_request = StoredRequest.from_record_ignoring_errors(record)
     page = _build_outcome_page(request, current_request, link)
-    page.notice = receipt.confirm_answer(stored_request, answer, read_browser_formats(request))
-    page.receipt = None
+    page.receipt = receipt.confirm_answer(stored_request, answer, read_browser_formats(request))
     page.sent_key = browser_storage.build_storage_key(stored_request.record, link.user)
-    return _render(request, page, link)
+    return _render(request, page, current_request, link)

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal, NamedTuple
 
+NOT_SAVED = "Your answer was not saved."
+
 
 class Notice(NamedTuple):
     """The content of the box above a page's title.
@@ -14,6 +16,7 @@ class Notice(NamedTuple):
     :param button: The value and the text of a button of the page's form.
     :param id: The ID of its element. ``notice`` gets the focus, as the result of the user's last step.
     :param assumes_unsent: Whether it becomes wrong as soon as the user has sent an answer.
+    :param is_local: Whether it concerns the input on this page, so that a new page would lack it.
     :param notes: The other messages that it ends with.
     """
 
@@ -25,6 +28,7 @@ class Notice(NamedTuple):
     button: tuple[str, str] | None = None
     id: str = "notice"
     assumes_unsent: bool = False
+    is_local: bool = False
     notes: Sequence[Notice] = ()
 
     @classmethod

@@ -44,34 +44,38 @@ class FollowLinks(NamedTuple):
 
 
 def build_follow_links(
-    request: Request, notice: Mapping[str, Any] | None, position: ListQuery | None
+    request: Request, notice: Mapping[str, Any] | None, position: ListQuery | None, shown: str = ""
 ) -> FollowLinks | None:
     """Return the links for the run that a confirmation names, if any.
 
     :param position: The list from which the user came.
+    :param shown: The attempt of the request that the page shows. It watches that one itself.
     """
     if not (notice and notice.get("run")):
         return None
     dag_id, run_id = notice["run"]
     position_query = position.encode_position() if position else None
-    query = join_query(urlencode({"dag_id": dag_id, "run_id": run_id}), position_query)
+    query = join_query(
+        urlencode({"dag_id": dag_id, "run_id": run_id}), position_query, shown and f"shown={shown}"
+    )
     path = f"{get_base_path(request)}/progress"
     return FollowLinks(f"{path}?{query}", f"{path}/next?{query}")
 
 
 def reserve_next_request(
-    user: BaseUser, dag_id: str, run_id: str, position: ListQuery | None
+    user: BaseUser, dag_id: str, run_id: str, position: ListQuery | None, shown: str = ""
 ) -> StoredRequest | None:
     """Reserve a run's oldest request that waits for the user and is free. Blocks on the database."""
-    return _build_queue(user, dag_id, run_id, position or ListQuery()).reserve_first_free()
+    return _build_queue(user, dag_id, run_id, position or ListQuery(), shown).reserve_first_free()
 
 
-def _build_queue(user: BaseUser, dag_id: str, run_id: str, position: ListQuery) -> RequestQueue:
+def _build_queue(user: BaseUser, dag_id: str, run_id: str, position: ListQuery, shown: str) -> RequestQueue:
     """Return a run's requests that wait for the user, within the filters of their list."""
     filters = replace(position.filters, dag_ids=[dag_id], run_id=run_id)
     view = position.view if position.view in inbox.PERSONAL_VIEWS else "mine"
     keys = inbox.list_keys(user, view, filters, "oldest")
-    return RequestQueue(user, _put_seen_last(keys, position), includes_filled=bool(position.filled))
+    others = (key for key in _put_seen_last(keys, position) if key.ti_id != shown)
+    return RequestQueue(user, others, includes_filled=bool(position.filled))
 
 
 def _put_seen_last(keys: inbox.ListedKeys, position: ListQuery) -> Iterator[RequestKey]:
@@ -82,12 +86,12 @@ def _put_seen_last(keys: inbox.ListedKeys, position: ListQuery) -> Iterator[Requ
 
 @router.get("/progress/next")
 def open_next_request(
-    request: Request, dag_id: _Identifier, run_id: _Identifier, user: User, sent: str = ""
+    request: Request, dag_id: _Identifier, run_id: _Identifier, user: User, sent: str = "", shown: str = ""
 ) -> Response:
     """Reserve and open the user's next request of a run. Since the poll, a colleague may have taken it."""
     position = read_position(request)
     notice_query = urlencode({"sent": sent}) if sent else ""
-    chosen = reserve_next_request(user, dag_id, run_id, position)
+    chosen = reserve_next_request(user, dag_id, run_id, position, shown)
     if chosen is None:
         url = build_list_url(request, position or ListQuery())
     else:
@@ -101,10 +105,12 @@ def _build_request_url(request: Request, stored_request: StoredRequest, position
 
 
 @router.get("/progress")
-def report_progress(request: Request, dag_id: _Identifier, run_id: _Identifier, user: User) -> Response:
+def report_progress(
+    request: Request, dag_id: _Identifier, run_id: _Identifier, user: User, shown: str = ""
+) -> Response:
     """Return the user's next request of a run without reserving it, or else why there is none."""
     position = read_position(request)
-    queue = _build_queue(user, dag_id, run_id, position or ListQuery())
+    queue = _build_queue(user, dag_id, run_id, position or ListQuery(), shown)
     if waiting := queue.find_first_free():
         url = _build_request_url(request, waiting, position)
         return JSONResponse({"next": {"url": url, "subject": shorten_text(waiting.question.subject, 120)}})

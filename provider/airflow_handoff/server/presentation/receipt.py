@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from airflow_handoff._store import records
 from airflow_handoff._utils.text import shorten_text
@@ -135,8 +135,15 @@ def build_receipt(
     if replies and replies[-1].on_behalf_of:
         title += f" for {names[replies[-1].on_behalf_of]}"
     text = _describe_remainder(request, description, user, names)
-    if status.kind in ("approved", "rejected") and status.kind != classify_answer(options):
-        text = f"{status.text}. {text}"
+    own_kind = classify_answer(options)
+    if request.record.state == "failed" and "rejected" not in (status.kind, own_kind):
+        advice = "If it should continue, tell an administrator."
+        return Notice("bad", "This has stopped with an error.", f"{title}. {advice}", id="receipt")
+    if request.is_being_revised and own_kind != "rejected":
+        return Notice("neutral", "Changes were requested.", f"{title}. {text}", id="receipt")
+    if status.kind in ("approved", "rejected") and status.kind != own_kind:
+        kind: Literal["good", "bad"] = "good" if status.kind == "approved" else "bad"
+        return Notice(kind, f"{status.text}.", f"{title}. {text}", id="receipt")
     return Notice("good", f"{title}.", text, id="receipt")
 
 
@@ -167,6 +174,8 @@ def explain_error(error: ApiError, names: DisplayNames) -> str:
         return f"This request has already been answered by {names[answered_by]}."
     if error.code in ("paused", "dag_gone"):
         return "This request is on hold. Answer again once an administrator has resumed it."
+    if error.code == "file_missing":
+        return "A file of this request cannot be opened. If this lasts, tell an administrator."
     if error.code == "asked_again":
         return "This request has changed since you opened it. Review it again."
     return error.detail

@@ -22,6 +22,7 @@ from airflow_handoff.hitl.approvers import compute_escalation_level, list_escala
 from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.masking import mask_correction
 from airflow_handoff.hitl.presentation import channels
+from airflow_handoff.hitl.presentation.refusals import describe_reasons
 from airflow_handoff.hitl.presentation.result import ENGLISH
 from airflow_handoff.hitl.presentation.rounds import REQUESTED_CHANGES
 from airflow_handoff.hitl.presentation.status import classify_answer, describe_choice
@@ -138,6 +139,11 @@ class TimelineEntry:
         if self.is_void and not remarks:
             remarks.append("no longer applies")
         return [*remarks, "earlier request"] if self.is_earlier else remarks
+
+    @property
+    def is_unsaved(self) -> bool:
+        """Whether it is an answer that was not saved."""
+        return _NOT_SAVED in self.notes
 
     @property
     def kind(self) -> str:
@@ -589,7 +595,7 @@ def _list_visible_answers(request: StoredRequest, describe_changes: ChangeDescri
         entries += _convert_stored_votes({"earlier": state.earlier, "votes": state.votes}, describe_changes)
         for refusal in state.refused:
             name = refusal.respondent.name if refusal.respondent else "A user"
-            reasons = " ".join(refusal.reasons)
+            reasons = describe_reasons(state.question.form, refusal.reasons)
             entries.append(
                 TimelineEntry(
                     refusal.at, name, "sent an answer that was not accepted", reasons, is_invalid=True

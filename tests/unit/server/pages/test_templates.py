@@ -21,8 +21,8 @@ from airflow_handoff.server.pages.table.summary import Summary, TableSummary
 
 ENVIRONMENT = html._get_jinja_environment()
 PAGES = [PendingPage, SummaryPage, ClosedPage, OutcomePage]
-#: What ``render_page`` gives to every template.
-CONTEXT = {"home", "airflow", "version", "formats", "reloadable", "mark_changes"}
+#: What each of these pages gets beside ``page``.
+CONTEXT = {"home", "airflow", "version", "formats", "reloadable", "mark_changes", "page_state"}
 
 
 def parse(name: str) -> nodes.Template:

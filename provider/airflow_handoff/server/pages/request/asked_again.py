@@ -64,24 +64,28 @@ def _describe_finished_work(record: RequestRecord, decision: EarlierDecision) ->
     if graph is None or record.task_id not in graph.nodes:
         return ""
     node = graph.nodes[record.task_id]
-    own_tasks = []
+    own_tasks = list[str]()
+    kept_tasks = list[str]()
+    kept_instances = attempts.read_successful_instances(record, node.children, only_current=True)
     tasks_of_any_item = set()
     for task_id, map_index in attempts.read_successful_instances(record, node.children):
         name = name_steps(graph)[task_id]
         label = f"{name} (item {map_index + 1})" if map_index >= 0 else name
+        tasks_done = kept_tasks if (task_id, map_index) in kept_instances else own_tasks
         if map_index < 0 or record.map_index < 0:
-            own_tasks.append(label)
+            tasks_done.append(label)
         elif graph.nodes[task_id].has_same_groups(node) and not decision.has_other_content:
             if map_index == record.map_index:
-                own_tasks.append(label)
+                tasks_done.append(label)
         elif REJECT not in decision.ending.options:
             tasks_of_any_item.add(name)
-    sentences = []
-    if own_tasks:
-        sentences.append(
-            f"Already done, and may be repeated: {abbreviate_names(own_tasks, _MAX_LISTED_TASKS)}."
-        )
-    if tasks_of_any_item:
-        tasks = abbreviate_names(sorted(tasks_of_any_item), _MAX_LISTED_TASKS)
-        sentences.append(f"Already done for at least one item, which may or may not be this one: {tasks}.")
-    return " ".join(sentences)
+    tasks_by_phrase = {
+        "Already done, and may be repeated": own_tasks,
+        "Already done, and kept": kept_tasks,
+        "Already done for at least one item, which may or may not be this one": sorted(tasks_of_any_item),
+    }
+    return " ".join(
+        f"{phrase}: {abbreviate_names(tasks, _MAX_LISTED_TASKS)}."
+        for phrase, tasks in tasks_by_phrase.items()
+        if tasks
+    )

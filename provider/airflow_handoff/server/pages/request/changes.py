@@ -1,56 +1,84 @@
-"""Tell an open page that its request has closed or changed."""
+"""Let an open page find out how it differs from a new one. See ``watchRequest`` in polling.js."""
 
 from __future__ import annotations
 
 import hashlib
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from starlette.requests import Request
 
-from airflow_handoff._store import records
-from airflow_handoff.server.pages.html import build_page_query, get_base_path
-from airflow_handoff.server.services.request import RequestStatus, StoredRequest
+from airflow_handoff._store.records import RequestRecord
+from airflow_handoff.server.pages.request.page import Page, PendingPage, RequestPage
+from airflow_handoff.server.services.request import RequestStatus
+
+#: A poll sends the version that its page shows. The user has not opened the request.
+POLL_HEADER = "Handoff-Poll"
 
 
-class PollResponse(NamedTuple):
-    """The response to a page's poll.
+class PageState(NamedTuple):
+    """What a script compares. Texts and values are hashed.
 
-    :param text: What has happened, or an empty string if the page can still be answered.
-    :param is_final: Whether the page can stop polling.
+    :param version: That of the stored request, or an empty string if the page can change without it.
+    :param words: The message and the status, which a script can replace.
+    :param layout: What else differs between pages of the same question.
+    :param form: Whether the user can answer, or can change their answer.
+    :param is_eager: Whether a change is about to happen.
     """
 
-    text: str = ""
-    is_final: bool = False
+    version: str
+    question: str
+    words: str
+    layout: str
+    form: Literal["open", "answered", ""]
+    is_pending: bool
+    is_eager: bool
+    is_final: bool
 
 
-def build_poll_url(request: Request, stored_request: StoredRequest) -> str:
-    """Return the URL that the page of a pending request polls."""
-    query = build_page_query(stored_request.record)
-    return f"{get_base_path(request)}/changes?{query}&version={_hash_question(stored_request)}"
+def is_unchanged(request: Request, record: RequestRecord) -> bool:
+    """Return whether this is a poll by a page that is current."""
+    version = request.headers.get(POLL_HEADER)
+    return bool(version) and version == hash_record(record)
 
 
-def read_change(task_key: records.TaskKey, shown_version: str) -> PollResponse:
-    """Compare a request with the version that a page shows. Blocks on the database, for one statement."""
-    record = records.read_request(*task_key)
-    if record is None:
-        return PollResponse("This request no longer exists.", is_final=True)
-    request = StoredRequest.from_record_ignoring_errors(record)
-    if request.status is RequestStatus.OVER or request.is_withdrawn:
-        return PollResponse("This request has closed.", is_final=True)
-    if request.status is RequestStatus.NOT_ASKED:
-        return PollResponse("This request was restarted, and will be asked again.")
-    if request.is_being_revised:
-        return PollResponse("Changes were requested, so a new draft is being prepared.")
-    if request.has_defaults_applied:
-        return PollResponse("This request has timed out.")
-    if not request.copy_with_vote_counted().is_open:
-        return PollResponse("This request has been answered.")
-    if _hash_question(request) != shown_version:
-        return PollResponse("This request has changed since you opened it.")
-    return PollResponse()
+def hash_record(record: RequestRecord) -> str:
+    """Return a value that changes with each answer, vote, round and attempt."""
+    answered_at = record.row and record.row.responded_at
+    task = (record.ti_id, record.state, record.next_kwargs)
+    return _hash(task, answered_at, record.dag_paused, record.dag_gone)
 
 
-def _hash_question(request: StoredRequest) -> str:
-    """Return a value that changes with each attempt, round and correction, but not with a plain vote."""
-    parts = (request.record.ti_id, request.question_number, request.copy_with_vote_counted().digest)
-    return hashlib.sha256(ascii(parts).encode()).hexdigest()[:16]
+def describe_page(page: Page, record: RequestRecord) -> PageState:
+    """Return the state of a page.
+
+    :param record: The request as it is stored, without counting the vote in its row.
+    """
+    request = page.request
+    messages = [(notice.kind, notice.text) for notice in page.list_messages() if not notice.is_local]
+    is_pending = page.status.kind == "pending"
+    words: list[object] = [messages, page.status]
+    layout: list[object] = [is_pending or page.status]
+    form: Literal["open", "answered", ""] = ""
+    has_outage = False
+    if isinstance(page, RequestPage):
+        has_outage = bool(page.file_problem)
+        layout += [page.is_answered, page.result, page.file_problem, page.read_only]
+    if isinstance(page, PendingPage):
+        words += [page.checklist, page.details, page.at_deadline, page.uncounted]
+        layout.append(page.disabled.options)
+        if not page.read_only:
+            form = "answered" if page.receipt else "open"
+    return PageState(
+        version="" if page.obstacles or has_outage else hash_record(record),
+        question=_hash(request.record.ti_id, request.question_number, request.digest) if is_pending else "",
+        words=_hash(*words),
+        layout=_hash(*layout),
+        form=form,
+        is_pending=is_pending,
+        is_eager=page.refresh or (page.receipt is not None and not is_pending),
+        is_final=request.status is RequestStatus.OVER,
+    )
+
+
+def _hash(*values: object) -> str:
+    return hashlib.sha256(ascii(values).encode()).hexdigest()[:16]

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from airflow_handoff._schema import entries
 from airflow_handoff._utils.text import shorten_text
+from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.question_parts import get_default_values
+from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
-from airflow_handoff.server.pages.notices import Notice, Retry
+from airflow_handoff.server.pages.notices import NOT_SAVED, Notice, Retry
+from airflow_handoff.server.pages.request.controls import Form
 from airflow_handoff.server.pages.request.page import (
     Page,
     PendingPage,
@@ -26,9 +29,7 @@ from airflow_handoff.server.services.answers.answer import NotSavedYet
 from airflow_handoff.server.services.audit import reading, submitted_values
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users.display_names import DisplayNames
-from airflow_handoff.server.services.users.identity import AnyUser, to_respondent
-
-NOT_SAVED = "Your answer was not saved."
+from airflow_handoff.server.services.users.identity import AnyUser
 
 
 def report_error(
@@ -39,7 +40,8 @@ def report_error(
         return
     page.http_status = error.status
     if isinstance(error, NotSavedYet) and form_data:
-        title = f"Your answer “{shorten_text(', '.join(form_data.getlist('option')), 100)}” is not saved yet."
+        choice = f" “{shorten_text(', '.join(form_data.getlist('option')), 100)}”"
+        title = f"Your answer{'' if page.request.question.options == ('OK',) else choice} is not saved yet."
         page.retry = Retry(title, error.reason, page.target.action, form_data.multi_items())
     if isinstance(error, ConfirmationRequired | NotSavedYet):
         return
@@ -71,14 +73,16 @@ def give_back_input(page: Page, form_data: forms.FormData) -> None:
     """Show the input for a request that is not pending. A button such as Back has no error to show."""
     page.unsent = collect_unsent_input(page.request, form_data)
     if page.unsent and not (page.notice or page.retry):
-        page.notice = Notice("warning", "This request is no longer waiting for an answer.")
+        page.notice = Notice("warning", "This request is no longer waiting for an answer.", is_local=True)
 
 
 def report_filter_errors(page: Page, grid: Grid) -> None:
     """Add the errors in a table's filters."""
     if grid.selection.errors:
         lines = [(line, "") for line in grid.selection.errors]
-        page.notice = Notice("bad", "A filter cannot be applied.", "Correct or remove it.", lines)
+        page.notice = Notice(
+            "bad", "A filter cannot be applied.", "Correct or remove it.", lines, is_local=True
+        )
         page.http_status = 400
 
 
@@ -112,25 +116,16 @@ def explain_input(user_input: FormInput, error: ApiError | None) -> Notice | Non
     return Notice("bad", NOT_SAVED, lines=lines)
 
 
-def restore_refused_answer(page: PendingPage, user: AnyUser, user_input: FormInput) -> None:
-    """Show why the task refused the user's last answer, and restore the input from the audit log."""
+def restore_refused_answer(page: PendingPage, user: Respondent, user_input: FormInput) -> bool:
+    """Fill the form with the user's last answer from the audit log. Return whether it is there."""
     request = page.request
-    state = request.state
-    approver = to_respondent(user, request.question.assigned_users)
-    if state is None or state.find_vote(approver):
-        return
-    refusals = [
-        refusal for refusal in state.refused if refusal.respondent and refusal.respondent.is_same_as(approver)
-    ]
-    if not refusals:
-        return
     log_entries = reading.read_entries_by_kind(request.task_key, entries.Answer, limit=1000)
     own_answers = (
-        entry.details for entry in reversed(log_entries) if approver.is_same_as(reading.get_respondent(entry))
+        entry.details for entry in reversed(log_entries) if user.is_same_as(reading.get_respondent(entry))
     )
     last_answer = next(own_answers, None)
     if last_answer is None or last_answer.digest != request.digest:  # The question has changed since.
-        return
+        return False
     form = user_input.form
     values = get_default_values(request.question.form) | submitted_values.read_values(last_answer).values
     if user_input.review:
@@ -140,6 +135,12 @@ def restore_refused_answer(page: PendingPage, user: AnyUser, user_input: FormInp
     for name, value in values.items():
         if name in form.controls and value != form.controls[name].original:
             form.controls[name].fill(value)
-    lines = mark_fields(form, refusals[-1].reasons)
-    page.notice = Notice("bad", "Your answer was not accepted.", "Your input is kept below.", lines)
     page.comment = last_answer.comment or ""
+    return True
+
+
+def explain_refusal(state: RequestState, user: Respondent, form: Form, *, has_input: bool) -> Notice:
+    """Mark the fields for which the task has refused the user's last answer, and return its reasons."""
+    own = [refusal for refusal in state.refused if refusal.respondent and refusal.respondent.is_same_as(user)]
+    text = "Your input is kept below." if has_input else ""
+    return Notice("bad", "Your answer was not accepted.", text, mark_fields(form, own[-1].reasons))

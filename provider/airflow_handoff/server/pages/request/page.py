@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar, Literal, NamedTuple
 
-from airflow_handoff.server.pages.notices import Notice, Retry
+from airflow_handoff.server.pages.notices import NOT_SAVED, Notice, Retry
 from airflow_handoff.server.pages.request.attachments import PlacedFiles, Preview, place_files
 from airflow_handoff.server.pages.request.content import Content
 from airflow_handoff.server.pages.unsent.unsent_input import UnsentInput
@@ -45,6 +45,7 @@ _COLLEAGUE = Notice(
     "A colleague opened this request recently,",
     "and may be answering it. You can still answer.",
     id="taken",
+    is_local=True,
 )
 
 
@@ -91,7 +92,6 @@ class Page:
     obsolete_drafts: str = ""
     #: Whether the status is about to change.
     refresh: bool = False
-    poll_url: str = ""
     inbox_url: str = ""
     grid: Grid | None = None
 
@@ -101,11 +101,12 @@ class Page:
 
         It ends with the others, because each of them explains a disabled button, a delay or a restored value.
         """
-        notices = list(filter(None, self._list_messages()))
+        notices = self.list_messages()
         return notices[0]._replace(notes=notices[1:]) if notices else None
 
-    def _list_messages(self) -> list[Notice | None]:
-        return [self.notice, self.receipt, *self._describe_obstacles()]
+    def list_messages(self) -> list[Notice]:
+        """Return the messages that apply, the most urgent first."""
+        return list(filter(None, [self.notice, self.receipt, *self._describe_obstacles()]))
 
     def _describe_obstacles(self) -> list[Notice]:
         return [
@@ -158,6 +159,8 @@ class RequestPage(Page):
     #: The signed description of the form's inputs, and the signed edits of the table.
     inputs: str = ""
     draft: str = ""
+    #: Whether the user has a vote, or has sent the latest answer.
+    is_answered: bool = False
     #: Whether the user has edited a value.
     is_unsent: bool = False
     #: Whether the answer from the summary was not accepted.
@@ -168,7 +171,6 @@ class RequestPage(Page):
     history_url: str | None = None
     follow: FollowLinks | None = None
     ask_again_url: str = ""
-    is_answered: bool = False
     #: Whether the user has just answered a request of another run that has the same subject.
     has_run_changed: bool = False
     #: What the task did after the answer.
@@ -229,6 +231,12 @@ class PendingPage(RequestPage):
     counting: bool = False
     #: The seconds until a new request can save an answer.
     delay: int = 0
+    #: Why the task has not accepted the user's last answer.
+    refusal: Notice | None = None
+    #: Whether an outage, a pause or a correction has kept the user's last answer from being saved.
+    was_turned_away: bool = False
+    #: Why the request is waiting for the user again.
+    returned: Notice | None = None
     restored: Notice | None = None
     #: Whether a colleague has reserved the request.
     is_taken: bool = False
@@ -251,7 +259,8 @@ class PendingPage(RequestPage):
     submission: str = ""
     offers_restore: bool = False
 
-    def _list_messages(self) -> list[Notice | None]:
+    def list_messages(self) -> list[Notice]:
+        """Return the messages that apply, the most urgent first."""
         reason = self.disabled.reason
         # The receipt says as much to a voter, and the error to a user who has tried.
         is_repeated = self.receipt or (self.notice and reason == self.notice.text)
@@ -260,15 +269,18 @@ class PendingPage(RequestPage):
             file_problem = Notice(
                 "warning", "", self.file_problem, button=("back", "Check again"), id="file-problem"
             )
-        messages = [
-            self.notice,
-            self.receipt,
+        hindrances = [
             Notice("neutral", "", reason, id="why") if reason and not is_repeated else None,
             file_problem,
             *self._describe_obstacles(),
-            self.restored,
         ]
-        return [_COLLEAGUE] if self.is_taken and not any(messages) else messages
+        unsaved = None
+        if self.was_turned_away and not (self.notice or self.retry or self.refusal):
+            advice = "" if any(hindrances) else "Check the request, and answer again."
+            unsaved = Notice("bad", NOT_SAVED, advice)
+        candidates = [self.notice, self.refusal, unsaved, self.receipt, self.returned, *hindrances]
+        messages = list(filter(None, [*candidates, self.restored]))
+        return [_COLLEAGUE] if self.is_taken and not messages else messages
 
 
 @dataclass(kw_only=True)

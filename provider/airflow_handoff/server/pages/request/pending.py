@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections import defaultdict
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import UTC, datetime
 from typing import TypedDict
 
@@ -17,16 +18,18 @@ from airflow_handoff.hitl.presentation.status import Status
 from airflow_handoff.hitl.presentation.text_changes import MAX_SHORT_CHARS
 from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.uploads import find_uploads
+from airflow_handoff.hitl.vote_rounds import has_refused_answer
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.html import build_page_query
-from airflow_handoff.server.pages.notices import Notice
+from airflow_handoff.server.pages.notices import NOT_SAVED, Notice
 from airflow_handoff.server.pages.request import (
     asked_again,
     chosen_files,
     content,
     details,
     feedback,
+    returns,
     rounds,
 )
 from airflow_handoff.server.pages.request.page import (
@@ -56,6 +59,7 @@ from airflow_handoff.server.services.users.identity import AnyUser, SignedUser, 
 MAX_BUTTONS = 6
 #: The errors that the page explains in the second person anyway.
 _DENIAL_CODES = ("not_assigned", "person", "excluded", "voted")
+_FILE_CODES = ("file_store", "file_missing")
 
 
 class Basics(TypedDict):
@@ -83,6 +87,7 @@ class PendingPageBuilder:
         self._basics = basics
         self._request = request = basics["request"]
         self._user = user
+        self._respondent = to_respondent(user, request.question.assigned_users)
         self._formats = formats
         self._form_data = form_data
         self._error = None if isinstance(error, ConfirmationRequired | NotSavedYet) else error
@@ -135,6 +140,13 @@ class PendingPageBuilder:
         self._add_browser_copy(page)
         _add_replaced_files(page)
         chosen_files.add_files(page, self._user, self._error)
+        if page.file_problem and self._error and self._error.code in _FILE_CODES:  # It says as much.
+            page.notice = None
+            page.was_turned_away = True
+        if page.was_turned_away:  # The message says so.
+            page.timeline = [
+                entry for entry in page.timeline if not (entry.is_unsaved and page.names[entry.user] == "you")
+            ]
         if page.read_only:
             page.masked_fields = content.list_secret_fields(self._request)
         elif not self._request.is_dag_paused:
@@ -143,7 +155,11 @@ class PendingPageBuilder:
     def _add_facts(self, page: PendingPage, outlook: Outlook) -> None:
         request, description, names, formats = self._request, page.description, page.names, self._formats
         page.checklist = description.list_checklist_items(names.format_name)
-        page.uncounted = description.describe_uncounted_answers(names.format_name)
+        others = tuple(user for user in description.turned_away if not user.is_same_as(self._respondent))
+        page.was_turned_away = others != description.turned_away
+        page.uncounted = replace(description, turned_away=others).describe_uncounted_answers(
+            names.format_name
+        )
         is_logged_in = not isinstance(self._user, SignedUser)
         page.asked_again = asked_again.build_notice(
             request.record, description, outlook, names, formats, is_logged_in=is_logged_in
@@ -158,6 +174,8 @@ class PendingPageBuilder:
             page.round_changes = rounds.read_changes(request.task_key, state, formats)
         changes = corrections.describe_pending_corrections(self._input, to_respondent(self._user))
         page.corrections, page.row_changes, page.earlier_changes, page.marked = changes
+        if state and state.earlier and self._can_answer:
+            page.returned = returns.explain_return(state, self._respondent, page.corrections, names)
 
     def _add_options(self, page: PendingPage) -> None:
         request = self._request
@@ -184,6 +202,7 @@ class PendingPageBuilder:
         page.comment = user_input.comment
         input_notice = self._explain_input(page)
         action = actions.perform_bulk_action(user_input, read_only=page.read_only)
+        self._add_refusal(page)
         page.inputs = sign_inputs(user_input.form) if self._can_answer else ""
         page.unsent = user_input.collect_lost_input(can_answer=self._can_answer)
         if not user_input.is_current:
@@ -194,7 +213,8 @@ class PendingPageBuilder:
             is_refused = action is not None and action.is_refused
             page.grid = _build_grid(page, user_input, user_input.table, is_refused=is_refused)
             feedback.report_filter_errors(page, page.grid)
-        page.notice = action.notice if action else input_notice or page.notice
+        if notice := action.notice if action else input_notice:
+            page.notice = notice._replace(is_local=True)
         if action and action.is_refused:
             page.http_status = 400 if user_input.is_current else 409
 
@@ -207,14 +227,25 @@ class PendingPageBuilder:
             notice = build_restore_notice(self._input)
             if not (notice and notice.assumes_unsent):
                 return notice
-            page.restored = notice
+            page.restored = notice._replace(is_local=True)
             return None
         if error and error.code in _DENIAL_CODES and page.disabled.reason:
-            page.notice = Notice("bad", feedback.NOT_SAVED, page.disabled.reason)
-        if self._form_data or error:
-            return feedback.explain_input(self._input, error)
-        feedback.restore_refused_answer(page, self._user, self._input)
-        return None
+            page.notice = Notice("bad", NOT_SAVED, page.disabled.reason)
+        return feedback.explain_input(self._input, error)
+
+    def _add_refusal(self, page: PendingPage) -> None:
+        """Say that the task has refused the user's last answer, until they send the next one."""
+        state = self._request.state
+        is_answering = self._error or page.retry or isinstance(page, SummaryPage)
+        if is_answering or state is None or not has_refused_answer(state, self._respondent):
+            return
+        if self._form_data:
+            has_input = self._input.has_edits
+        else:
+            has_input = feedback.restore_refused_answer(page, self._respondent, self._input)
+        page.refusal = feedback.explain_refusal(state, self._respondent, page.form, has_input=has_input)
+        if page.restored and self._input.is_current and not page.restored.lines:
+            page.restored = None
 
     def _add_browser_copy(self, page: PendingPage) -> None:
         user_input = self._input

@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator, Sequence
+from itertools import pairwise
 from typing import Any, NamedTuple
 
 from airflow_handoff._schema import entries
@@ -31,6 +32,7 @@ from airflow_handoff.server.services.audit import corrected_cells, snapshots
 
 #: Markdown's bold italics, which have the same asterisks as a mask.
 _EMPHASIS = re.compile(r"(?<![A-Za-z0-9:=/])\*{3}\w[^*\n]*(?<![\s=/])\*{3}")
+_WORD = re.compile(r"\w+|\S")
 
 
 class Objection(NamedTuple):
@@ -231,12 +233,15 @@ def _list_passed_edits(state: RequestState, formats: Formats) -> list[tuple[str,
 
 
 def _has_edit(value: object, old: object, edit: object) -> bool:
-    """Return whether a draft's value is the edited one, or continues it. Browsers change line endings."""
+    """Return whether a draft has the words that an edit added, and no passage that it replaced."""
     if not (isinstance(value, str) and isinstance(edit, str)):
         return value == edit
-    words = edit.split()
-    only_deletes_the_end = str(old).split()[: len(words)] == words
-    return value.split()[: None if only_deletes_the_end else len(words)] == words
+    draft_words, old_words, edited_words = (
+        ["", *_WORD.findall(str(text)), ""] for text in (value, old, edit)
+    )
+    replaced_pairs = set(pairwise(old_words)) - set(pairwise(edited_words))
+    added_words = set(edited_words) - set(old_words)
+    return added_words <= set(draft_words) and replaced_pairs.isdisjoint(pairwise(draft_words))
 
 
 def _split_result(shown_json: str) -> dict[str, Any]:

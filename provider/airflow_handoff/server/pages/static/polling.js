@@ -70,6 +70,8 @@
   const hasSelection = () => Boolean(document.querySelector("[name=request]:checked")) || !getSelection().isCollapsed;
   const isSubmitting = () => Boolean(document.querySelector("main[inert], [data-retry]"));
   const hasInput = () => hasTyped || Boolean(document.querySelector("#unsent"));
+  const hasFormInput = () => hasInput() || Boolean(document.querySelector("#comment")?.value)
+    || Boolean(document.querySelector("#answer:is([data-unsent], :has([name=confirmed])), :root:not([data-reloadable]) #options :checked"));
   const mayLeave = () => !hasInput() && !hasSelection() && !isSubmitting() && !document.hidden;
 
   // Open the user's next request of the run that they have just answered, or link to it.
@@ -77,7 +79,7 @@
     const text = element.querySelector("[data-waiting]");
     poll(async () => {
       const response = await fetchUpdate(element.dataset.progress);
-      if (!response.ok) return true;
+      if (!response.ok || !element.isConnected) return true;
       const { next, ending, taken } = await response.json();
       const status = ending ?? taken ?? "";
       if (text.textContent !== status) text.textContent = status;
@@ -132,44 +134,100 @@
     }, isEager ? MIN_DELAY_MS : MAX_DELAY_MS);
   }
 
-  // Load the page again once the request has another status.
-  function watchStatus(url) {
-    const readStatus = (page) => page.querySelector("[data-status]")?.dataset.status;
-    if (!readStatus(document)) return;
-    poll(async () => {
-      const response = await fetchUpdate(url, { "Handoff-Poll": "1" });
-      if (!response.ok) return true;
-      if (readStatus(await parsePage(response)) === readStatus(document) || "reloading" in root.dataset) return false;
-      if (mayLeave()) location.replace(url);
-      else root.classList.add("stale");
-      return true;
-    }, 2 * MIN_DELAY_MS);
+  const readState = (page) => JSON.parse(page.querySelector("#request-changed")?.dataset.state ?? "null");
+
+  // Show the message of a new page. What concerns the input on this one stays, unless that is outdated.
+  function replaceMessage(newPage, keepsLocal) {
+    const [box, newBox] = [document, newPage].map((page) => page.querySelector(".messages > [data-message]"));
+    const local = keepsLocal && box && box.id !== "taken" ? [...box.querySelectorAll(":scope > [data-local]")] : [];
+    if (local.length && (!newBox || (local[0] === box.firstElementChild && box.id === "notice"))) {
+      if (newBox && newBox.id !== "notice") newBox.firstElementChild.id = newBox.id;
+      box.replaceChildren(...local, ...newBox?.children ?? []);
+      return;
+    }
+    box?.remove();
+    if (!newBox) return;
+    newBox.append(...local);
+    newBox.role = "status";
+    newBox.autofocus = false;
+    document.querySelector(".messages").prepend(newBox);
   }
 
-  // Say when the request closes or changes. The form stays as it is, so that the user can still copy from it.
-  function watchRequest(notice) {
-    const text = notice.querySelector("span");
-    const link = notice.querySelector("a");
-    const keepPageOpen = () => { link.target = "_blank"; };
-    if (document.querySelector("#answer[data-unsent], #unsent") || document.querySelector("#comment")?.value) keepPageOpen();
-    addEventListener("input", keepPageOpen, { once: true });
+  function replaceStatus(newPage) {
+    const [first, ...others] = document.querySelectorAll("[data-status]");
+    first?.replaceWith(...newPage.querySelectorAll("[data-status]"));
+    others.forEach((element) => element.remove());
+  }
+
+  // The offer ends the page's message. If there is none in sight, it floats above the page, so that nothing moves.
+  function offerVersion(offer, text) {
+    const [link, button] = ["a", "button"].map((name) => offer.querySelector(name));
+    const box = document.querySelector(".messages > [data-message]:not(#taken, .if-not-sent)");
+    const chooseControl = () => {
+      link.hidden = Boolean(button) && hasFormInput();
+      if (button) button.hidden = !link.hidden;
+      if (hasInput()) link.target = "_blank";
+    };
+    link.href = buildOwnUrl(offer);
+    chooseControl();
+    addEventListener("input", chooseControl, { once: true });
+    offer.querySelector("span").textContent = text;
+    offer.className = box?.getBoundingClientRect().bottom > 0 ? box.className : "notice warning progress";
+    offer.hidden = false;
+    document.querySelector(".follow")?.remove();
+  }
+
+  // A user who can answer must not get another question unnoticed. One whose answer stands gets its outcome.
+  function mayReplacePage(shown, current) {
+    if (!mayLeave() || document.querySelector(".change-answer[open]")) return false;
+    if (document.querySelector("#unconfirmed:not([hidden])") && current.form !== "open") return true;
+    if (hasFormInput()) return false;
+    return !shown.form || shown.question === current.question || (shown.form === "answered" && current.form !== "open");
+  }
+
+  // Keep the message and the status as a new page has them. The states come from changes.py.
+  function watchRequest(offer) {
+    const shown = readState(document);
+    let latest = shown;
+    if (shown.is_final) return;
+    const isEager = shown.is_eager || document.querySelector("#unconfirmed:not([hidden])");
     poll(async () => {
-      const response = await fetchUpdate(notice.dataset.url);
-      if (!response.ok) return true;
-      const change = await response.json();
+      const response = await fetchUpdate(buildOwnUrl(offer), { "Handoff-Poll": latest.version || "any" });
+      if (response.status === 204 || "reloading" in root.dataset) return false;
+      const newPage = await parsePage(response);
       if (isSubmitting()) return false; // The change may be the user's own answer.
-      if (text.textContent !== change.text) text.textContent = change.text;
-      notice.hidden = !change.text;
-      return change.is_final;
-    }, MAX_DELAY_MS, ["input", "pointerdown", "scroll"]);
+      const current = readState(newPage);
+      if (!current) {
+        // The request was deleted, or its link has ended. After an expired login, nothing is known.
+        if (response.status) offerVersion(offer, "This page is out of date.");
+        return true;
+      }
+      const isOutdated = current.question !== shown.question || current.layout !== shown.layout;
+      if (isOutdated && mayReplacePage(shown, current)) {
+        root.dataset.reloading = "";
+        location.replace(buildOwnUrl(offer, confirmation));
+        return true;
+      }
+      if (current.words !== latest.words) {
+        replaceMessage(newPage, current.question === shown.question);
+        replaceStatus(newPage);
+      }
+      latest = current;
+      if (!isOutdated) offer.hidden = true;
+      else if (shown.is_pending && !current.is_pending) offerVersion(offer, "This request is no longer waiting for an answer.");
+      else if (current.question !== shown.question) offerVersion(offer, "This request has changed since you opened it.");
+      else offerVersion(offer, "This page is out of date.");
+      return current.is_final;
+    }, isEager ? 2 * MIN_DELAY_MS : MAX_DELAY_MS, ["input", "pointerdown", "scroll"]);
   }
 
-  // A link's page may be the response to a POST, which must not be sent again.
-  function buildOwnUrl() {
-    const url = new URL(location.href);
+  // The page may be the response to a POST, which must not be sent again.
+  function buildOwnUrl(offer, sent = null) {
+    const url = new URL("reloadable" in root.dataset ? location.href : offer.dataset.url, location.href);
+    const token = document.querySelector("#answer [name=token]")?.value ?? history.state?.token;
     url.hash = "";
-    if (history.state?.token) url.searchParams.set("token", history.state.token);
-    if (confirmation) url.searchParams.set("sent", confirmation);
+    if (token) url.searchParams.set("token", token);
+    if (sent) url.searchParams.set("sent", sent);
     return url;
   }
 
@@ -186,8 +244,5 @@
     document.querySelectorAll("[data-progress]").forEach(followRun);
     document.querySelectorAll("#requests[data-version]").forEach(watchList);
     document.querySelectorAll("#request-changed").forEach(watchRequest);
-    if (document.querySelector("[data-refresh]")) watchStatus(buildOwnUrl());
-    const unconfirmed = document.querySelector("[data-state-url]");
-    if (unconfirmed) watchStatus(unconfirmed.dataset.stateUrl);
   });
 })();

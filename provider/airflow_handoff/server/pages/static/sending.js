@@ -100,7 +100,6 @@
     const warning = document.querySelector("#unconfirmed");
     if (!warning || !form || form.elements.ti_id?.value !== sending.request || "answered" in form.dataset) return;
     warning.hidden = false;
-    warning.dataset.stateUrl = buildStateUrl(form);
     root.classList.add("sent");
   }
 

@@ -60,22 +60,27 @@
     let running = null;
     // A file that was not stored because of an outage.
     let postponed = null;
+    // The button of an answer that is sent as soon as that file is stored.
+    let waitingButton = null;
     box.append(create("span", { className: "soft drop-hint", textContent: "or drop a file here" }), obstacle, announcement);
     picker.removeAttribute("name");
 
     function reset() {
       running?.abort();
-      postponed = null;
+      postponed = waitingButton = null;
       obstacle.replaceChildren();
     }
 
     function refuse(reason) {
       const label = stored.value ? "Keep the earlier file" : "Dismiss";
       const dismiss = createButton(label, () => { reset(); picker.focus(); });
-      obstacle.replaceChildren(...obstacle.querySelectorAll(".held"), create("span", { className: "error", role: "alert", textContent: reason }), " ", dismiss);
+      const notes = waitingButton ? [createHeldNote(obstacle.dataset.name)] : obstacle.querySelectorAll(".held");
+      waitingButton = null;
+      obstacle.replaceChildren(...notes, create("span", { className: "error", role: "alert", textContent: reason }), " ", dismiss);
     }
 
     function accept(text) {
+      const button = waitingButton;
       reset();
       const { name, sha256 } = JSON.parse(text);
       announcement.textContent = `${name} is ready to be sent.`;
@@ -91,13 +96,16 @@
       const remove = chosen.querySelector("input");
       if (remove) remove.checked = false;
       for (const input of [stored, remove]) input?.dispatchEvent(new Event("input", { bubbles: true }));
-      showChosenFiles();
+      if (button) form.requestSubmit(button);
+      // Another file can still hold the answer back.
+      if (!form.closest("[inert]")) showChosenFiles();
     }
 
-    function upload(files, isAnswering = false) {
+    function upload(files, button = null) {
       const [file] = files;
       if (!file) return;
       reset();
+      waitingButton = button;
       obstacle.dataset.name = file.name;
       if (files.length > 1) return refuse("This field takes one file.");
       if (file.size > Number(box.dataset.maxBytes)) return refuse(`\u201c${file.name}\u201d was not uploaded, because ${box.dataset.sizeProblem}.`);
@@ -105,7 +113,7 @@
       url.searchParams.set("field", page.fields[stored.name]);
       url.searchParams.set("name", file.name);
       const bar = create("progress", { max: file.size, value: 0, ariaLabel: "Upload" });
-      obstacle.append("Uploading ", create("bdi", { textContent: file.name }), ". You can answer when it has finished. ", createButton("Cancel", reset), bar);
+      obstacle.append("Uploading ", create("bdi", { textContent: file.name }), button ? ". Your answer is sent when it has finished. " : ". You can answer when it has finished. ", createButton("Cancel", reset), bar);
       // Unlike fetch, this reports its progress in every browser.
       const call = running = new XMLHttpRequest();
       call.upload.onprogress = ({ loaded }) => { bar.value = loaded; };
@@ -117,12 +125,20 @@
       call.open("POST", url);
       call.setRequestHeader("content-type", "application/octet-stream");
       if (form.elements.token) call.setRequestHeader("handoff-link", form.elements.token.value);
-      if (isAnswering) call.setRequestHeader("handoff-answering", "true");
+      if (button) call.setRequestHeader("handoff-answering", "true");
       call.send(file);
     }
 
     // Trying again also tells the server that this user wants to answer, so that no timeout overrules them.
-    obstacle.addEventListener("answerheld", () => postponed && upload([postponed], true));
+    obstacle.addEventListener("answerheld", ({ detail: button }) => {
+      if (postponed) upload([postponed], button);
+      if (!waitingButton && !obstacle.querySelector(".held")) obstacle.prepend(createHeldNote(obstacle.dataset.name));
+    });
+    // The user has not confirmed what they enter in the meantime.
+    form.addEventListener("input", () => {
+      if (waitingButton) obstacle.prepend(createHeldNote(obstacle.dataset.name));
+      waitingButton = null;
+    });
     chosen.addEventListener("change", showChosenFiles);
     picker.addEventListener("change", () => {
       upload([...picker.files]);
@@ -143,8 +159,7 @@
     if (!obstacle || event.target !== form || event.submitter?.formNoValidate) return;
     event.preventDefault();
     event.stopImmediatePropagation();
-    obstacle.dispatchEvent(new Event("answerheld"));
-    if (!obstacle.querySelector(".held")) obstacle.prepend(createHeldNote(obstacle.dataset.name));
+    obstacle.dispatchEvent(new CustomEvent("answerheld", { detail: event.submitter }));
     obstacle.focus();
   }
 

@@ -72,7 +72,7 @@ def describe_pending_corrections(user_input: FormInput, user: Respondent) -> Pen
         review = user_input.table.review
         table_corrections = [
             *authors.list_table_reversals(state, review),
-            *authors.list_table_corrections(state, review),
+            *authors.list_table_steps(state, review),
         ]
         if not user_input.shows_typed_secrets:
             table_corrections = [mask_correction(correction, mask_values) for correction in table_corrections]

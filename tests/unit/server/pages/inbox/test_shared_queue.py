@@ -75,9 +75,18 @@ class Tab:
         return await self.open(response.headers["location"])
 
     async def poll(self):
-        """Return what the page's script would show."""
-        url = re.search('id="request-changed"[^>]* data-url="([^"]+)"', self.page.text)[1]
-        return (await open_url(self.api, url, self.user)).json()
+        """Return which parts of its state the page's script would find changed."""
+        shown = read_state(self.page)
+        url = self.page.url.raw_path.decode().removeprefix(ROOT_PATH)
+        response = await self.api.call("GET", url, user=self.user, headers={"Handoff-Poll": shown["version"]})
+        if response.status_code == 204:
+            return set()
+        return {name for name, value in read_state(response).items() if value != shown[name]}
+
+
+def read_state(page):
+    """Return what polling.js compares."""
+    return json.loads(re.search("data-state='([^']+)'", page.text)[1])
 
 
 @pytest.fixture
@@ -363,7 +372,6 @@ async def test_links_readers_and_polls_reserve_nothing(api, dag_id):
     for url in (f"/handoff/link?token={token}", path, "/handoff/next?list=view%3Dall"):
         page = await open_url(api, url, "viewer")
         assert "Buy it?" in page.text
-        assert "request-changed" not in page.text
     for headers in ({"Handoff-Poll": "1"}, {"Sec-Fetch-Dest": "image"}):
         assert (await api.call("GET", path, headers=headers)).is_success
     assert variables.read_from_database(VARIABLE) is None
@@ -408,17 +416,18 @@ async def test_only_a_new_reservation_is_written(team, dag_id):
         assert [text.split()[0] for text in own] == expected
 
 
-async def test_an_open_page_learns_of_each_change_but_a_plain_vote(team, api, dag_id):
+async def test_an_open_page_learns_of_each_change_and_a_plain_vote_keeps_its_question(team, api, dag_id):
     ask(dag_id, "ask", form={"n": rows.COUNT}, policy=Rules(required_approvals=3))
     alice = team[0]
     await alice.start("ask")
+    assert await alice.poll() == set()
     assert (await api.approve(dag_id, "ask", user="bob")).is_success
-    assert await alice.poll() == {"text": "", "is_final": False}
+    assert await alice.poll() == {"version", "words"}
     rows.count_vote(dag_id, "run", "ask")
-    assert await alice.poll() == {"text": "", "is_final": False}
+    assert await alice.poll() == {"version", "words"}
     rows.ask_again(dag_id, "run", "ask", rows.build_question("Buy more?"))
-    assert "changed" in (await alice.poll())["text"]
+    assert "question" in await alice.poll()
     assert (await api.approve(dag_id, "ask", user="bob")).is_success
-    assert "answered" in (await alice.poll())["text"]
+    assert "is_pending" in await alice.poll()
     rows.change_task(dag_id, "run", "ask", state="success", next_kwargs=None)
-    assert (await alice.poll())["is_final"]
+    assert "is_final" in await alice.poll()

@@ -1,0 +1,43 @@
+"""A page does not tell a user that all is well when it is not."""
+
+
+
+from __future__ import annotations
+
+from dev.payments import Payments
+from tests.model.reviews import Page, Review, payments
+
+from airflow_handoff.operators.hitl import HITLEntryOperator
+
+
+def open_page(run, task_id):
+    url = f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id={task_id}"
+    return Page(run, "ada", run.airflow.call("ada", "GET", url))
+
+
+def test_a_sent_form_has_no_choice_and_its_failure_comes_first(airflow):
+    run = Payments(airflow, lambda: HITLEntryOperator(task_id="ask", subject="Reply?", params={"text": "Hi"}))
+    run.answer("ask", "OK")
+    page = open_page(run, "ask")
+    assert ("You answered" in page.text, "OK" in page.text) == (True, False)
+    assert run.mark("ask", "failed", user="admin").is_success
+    page = open_page(run, "ask")
+    assert "This has stopped with an error. You answered this." in page.text
+    assert "notice good" not in page.response.text
+
+
+def test_work_that_was_not_cleared_is_not_said_to_be_repeated(airflow):
+    run = Review(airflow, {"amount": 5})
+    run.approve("ada")
+    assert run.clear("review").is_success
+    assert "Already done, and kept: Pay." in run.open("ada").text
+
+
+def test_each_user_is_named_for_her_own_change_of_a_cell(airflow):
+    run = payments(airflow, 3, required_approvals=2)
+    for user, amount in (("ada", "777"), ("bob", "888")):
+        page = run.open(user)
+        page.enter("INV-4101, Amount", amount).press("Approve").press("Approve")
+    text = run.open("ada").text
+    assert "You are asked again. Bob Example made a correction after your answer." in text
+    assert "777.00 → 888.00" in text.partition("Before you decide")[2].partition("Search")[0]
