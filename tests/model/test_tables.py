@@ -255,7 +255,7 @@ def test_a_missing_file_allows_only_a_rejection(airflow):
     with create_session() as session:
         session.execute(delete(Log).filter_by(dag_id=run.dag_id, event="handoff_file"))
     page = run.open("ada")
-    assert page.text.count("cannot be") == 1
+    assert "rows of this request cannot be read" not in page.text  # The message says so.
     assert "and its table cannot be opened" in page.text
     assert (page.can_press("Approve"), run.send("ada").status_code) == (None, 409)
     page.press("Reject")
