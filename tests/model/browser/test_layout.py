@@ -53,3 +53,16 @@ def test_a_correction_crosses_out_a_calculated_total(airflow, site, browser):
 def test_details_follow_a_request_without_a_timeline(airflow, site, browser):
     Tab(browser, site, Review(airflow, 5).url)
     assert browser.find(".technical").rect["x"] == browser.find(".decision").rect["x"]
+
+
+def test_a_receipt_stops_saying_what_is_left_when_that_changes(airflow, site, browser):
+    run = Review(airflow, 5)
+    tab = Tab(browser, site, f"/handoff/inbox?dag={run.dag_id}")
+    tab.click("[name=request]")
+    browser.run("document.querySelector('#bulk-option').value = 'Approve'")
+    tab.submit(".batch button")
+    assert "waiting for you" in browser.text()
+    with site.lock:
+        run.call("rita", "POST", run.path.removesuffix("/R"), dag_run_id="S", logical_date=None)
+    browser.until("the new request", lambda: "Approve the payment" in browser.text())
+    assert ("You approved 1 request" in browser.text(), "waiting for you" in browser.text()) == (True, False)

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from airflow_handoff.server.pages.notices import Notice
 from airflow_handoff.server.services.lists.inbox import Count
 
-#: polling.js removes this element once the list has another length.
+#: polling.js hides this element once the list has another length.
 _ELEMENT_ID = "remainder"
 
 

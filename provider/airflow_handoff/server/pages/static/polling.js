@@ -120,6 +120,9 @@
       if (!update) return;
       offer.hidden = replaceList(list, update);
       if (!offer.hidden) return;
+      // What a receipt says is left is outdated now. Removing it would move the rows.
+      const remainders = update.dataset.total === list.dataset.total ? [] : document.querySelectorAll("#remainder, #filled");
+      for (const remainder of remainders) remainder.style.visibility = "hidden";
       [list, update] = [update, null];
       document.querySelector(".tabs .badge").textContent = list.dataset.total;
       document.querySelector("#review")?.toggleAttribute("hidden", !list.querySelector(".review"));
