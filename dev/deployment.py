@@ -3,7 +3,7 @@
 The database, the API server (core API, execution API, auth manager and plugins), the scheduling decisions
 and the task runner are Airflow's own. Only the scheduler loop, the executor and the triggerer are replaced,
 and rendered template fields are not stored.
-Nothing here imports Handoff, so the same tests run against any release of it.
+Nothing here imports Handoff's package, so the same tests run against any release of it.
 """
 
 from __future__ import annotations
@@ -11,9 +11,11 @@ from __future__ import annotations
 import contextlib
 import inspect
 import json
+import runpy
 import secrets
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 from types import SimpleNamespace
 from unittest import mock
 
@@ -50,6 +52,7 @@ _AUTH_MANAGERS = {
     "fab": "airflow.providers.fab.auth_manager.fab_auth_manager.FabAuthManager",
     "simple": "airflow.api_fastapi.auth.managers.simple.simple_auth_manager.SimpleAuthManager",
 }
+_API_VERSIONS = Path(__file__).parents[1] / "provider" / "airflow_handoff" / "_airflow" / "api_versions.py"
 _ENCODING = ("content-encoding", "content-length")
 _httpx = getattr(sdk_client, "httpx2", None) or sdk_client.httpx
 
@@ -61,7 +64,6 @@ class WorkerKilled(BaseException):
 @contextlib.contextmanager
 def start(database_url: str) -> Iterator[Deployment]:
     """Start a deployment on an empty database."""
-    from airflow.api_fastapi.app import create_app
     from airflow.dag_processing.bundles.manager import DagBundlesManager
     from airflow.utils.db import initdb
 
@@ -94,9 +96,22 @@ def start(database_url: str) -> Iterator[Deployment]:
         settings.configure_orm()
         initdb()
         DagBundlesManager().sync_bundles_to_db()
-        client = TestClient(create_app(), base_url=BASE_URL, follow_redirects=False)
-        with client, time_machine.travel(datetime.now(UTC).timestamp()) as clock:
+        with _serve_api() as client, time_machine.travel(datetime.now(UTC).timestamp()) as clock:
             yield Deployment(client, clock, emails, slack)
+
+
+@contextlib.contextmanager
+def _serve_api() -> Iterator[TestClient]:
+    from airflow.api_fastapi.app import create_app
+
+    drop_older_api_versions = runpy.run_path(str(_API_VERSIONS))["drop_older_api_versions"]
+    with contextlib.ExitStack() as lifespan:
+        with drop_older_api_versions():
+            client = lifespan.enter_context(
+                TestClient(create_app(), base_url=BASE_URL, follow_redirects=False)
+            )
+            client.get("/execution/health").raise_for_status()
+        yield client
 
 
 def _prepare_dag(dag):

@@ -131,7 +131,8 @@ class Stack(AirflowApi):
             if self._fab:
                 fab.create_users(self.venv, self.env, self.users, self.passwords)
             for name in self.component_names:
-                self.start(name)
+                if name not in self._components:
+                    self.start(name)
             self._log("starting " + ", ".join(self.component_names))
             self.wait_healthy()
         except BaseException as error:

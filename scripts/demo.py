@@ -27,6 +27,7 @@ from typing import Any
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
+from dev.demo_stack import DemoStack  # noqa: E402
 from dev.node import NODE  # noqa: E402
 from dev.rest import StackError  # noqa: E402
 from dev.stack import NEWEST, VERSIONS, Stack  # noqa: E402
@@ -105,12 +106,6 @@ PLAIN_DEMO = Demo(
 
 #: Whether Airflow keeps running. If so, a signed link is also printed.
 KEEPS = False
-
-
-class DemoStack(Stack):
-    """An Airflow that starts faster, because it collects garbage less often."""
-
-    gc_threshold = 50_000
 
 
 class Clock:

@@ -450,6 +450,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
                 "_airflow.dagtest",
                 "_airflow.inprocess",
                 "_airflow.testconnections",
+                "_airflow.api_versions",
                 "_airflow.testserver",
                 "_airflow.testworker",
                 "testing.notifiers",
