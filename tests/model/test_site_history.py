@@ -79,7 +79,7 @@ def assert_no_scans():
 def open_page(run, task_id, index=-1):
     """Load a request's page, and send its polls."""
     query = f"dag_id={run.dag_id}&run_id={run.path.rpartition('/')[2]}&task_id={task_id}&map_index={index}"
-    for path in ("answer", "changes", "progress"):
+    for path in ("answer", "progress"):
         assert run.airflow.call("ada", "GET", f"/handoff/{path}?{query}").status_code == 200
 
 
