@@ -1,7 +1,5 @@
 """A page does not tell a user that all is well when it is not."""
 
-
-
 from __future__ import annotations
 
 from dev.payments import Payments
@@ -39,5 +37,5 @@ def test_each_user_is_named_for_her_own_change_of_a_cell(airflow):
         page = run.open(user)
         page.enter("INV-4101, Amount", amount).press("Approve").press("Approve")
     text = run.open("ada").text
-    assert "You are asked again. Bob Example made a correction after your answer." in text
+    assert "Your answer is needed again. Bob Example made a correction after your answer." in text
     assert "777.00 → 888.00" in text.partition("Before you decide")[2].partition("Search")[0]

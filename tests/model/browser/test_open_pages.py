@@ -92,7 +92,7 @@ def test_after_a_refusal_and_a_colleagues_vote_correction_and_rejection(airflow,
 
     with site.lock:
         run.approve("cleo", total=1300)
-    assert "You are asked again. Cleo Example changed your 1284 to 1300 (Total)." in read_current(tab)
+    assert "Your answer is needed again. Cleo Example changed your 1284 to 1300 (Total)." in read_current(tab)
     assert (tab.read_value("#field-0"), "Next for you" in browser.text()) == ("1284", False)
     tab.submit(f"{OFFER} a")
     assert "Cleo Example changed Total: 1284 → 1300" in browser.text()

@@ -34,7 +34,7 @@ def explain_return(
     own_names = {vote.respondent.name for vote in votes if vote.respondent and is_own(vote)}
     text = _describe_replaced_value(corrections, own_names, names)
     text = text or f"{names[correctors[-1]]} made a correction after your answer."
-    return Notice("warning", "You are asked again.", text, id="returned")
+    return Notice("warning", "Your answer is needed again.", text, id="returned")
 
 
 def _describe_replaced_value(
