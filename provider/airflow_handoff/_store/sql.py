@@ -220,7 +220,9 @@ def match_json_substring(text: Any, word: str) -> Any:
     """Match a case-insensitive substring of the strings in JSON text, whether or not they are escaped."""
     from sqlalchemy import Text, func, or_
 
-    for token in _JSON_SYNTAX:
+    # A single letter is in so many tokens that their nested calls would overflow SQLite's parser.
+    tokens = () if len(word) == 1 and get_dialect() == "sqlite" else _JSON_SYNTAX
+    for token in tokens:
         if word.lower() in token.lower():  # Removing all of them would be slow.
             text = func.replace(text, token, "", type_=Text)
     # Escaped characters have no case in SQL, so try the common spellings.
