@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dev.payments import Payments
+from tests.model.history_pages import read_list_rows, strip_markup
 from tests.model.reviews import Page, Review, payments
 
 from airflow_handoff.operators.hitl import HITLEntryOperator
@@ -18,6 +19,12 @@ def test_a_sent_form_has_no_choice_and_its_failure_comes_first(airflow):
     run.answer("ask", "OK")
     page = open_page(run, "ask")
     assert ("You answered" in page.text, "OK" in page.text) == (True, False)
+    (row,) = read_list_rows(run, user="ada")
+    record = airflow.call("ada", "GET", f"/handoff/record?dag_id={run.dag_id}&run_id=R&task_id=ask")
+    assert ["Answered by" in text and "OK" not in text for text in (row, strip_markup(record.text))] == [
+        True,
+        True,
+    ]
     assert run.mark("ask", "failed", user="admin").is_success
     page = open_page(run, "ask")
     assert "This has stopped with an error. You answered this." in page.text

@@ -53,12 +53,6 @@ def match_living_dags() -> ColumnElement[bool]:
     return is_living  # type: ignore[no-any-return]
 
 
-def filter_living_entries(entry_ids: Collection[int]) -> set[int]:
-    """Return those entries that belong to a Dag that exists. Blocks on the database."""
-    query = select(Log.id).where(Log.id.in_(list(entry_ids)), match_living_dags())
-    return {entry_id for (entry_id,) in fetch_rows(query)}
-
-
 def filter_entries(entry_ids: Collection[int]) -> set[int]:
     """Return those entries that are about a deleted Dag. Blocks on the database."""
     query = select(Log.id).where(Log.id.in_(list(entry_ids)), ~match_living_dags())

@@ -94,6 +94,8 @@ class Question(BaseModel):
 APPROVED_OUTCOMES = ("approved", "approved_by_rule", "auto_approved")
 APPROVE = "Approve"
 REJECT = "Reject"
+#: The only option of a plain form. Its button is called "Send".
+OK = "OK"
 
 
 #: Task results use the standard provider's key for the respondent.

@@ -43,7 +43,7 @@ from airflow_handoff.hitl.presentation.status import (
     list_replies,
 )
 from airflow_handoff.hitl.presentation.table_sums import TableSum, parse_sums
-from airflow_handoff.hitl.question import Question, Respondent
+from airflow_handoff.hitl.question import OK, Question, Respondent
 from airflow_handoff.hitl.request_uploads import list_result_uploads
 from airflow_handoff.hitl.state import RequestState, ShownTable
 from airflow_handoff.hitl.vote_rounds import list_current_votes
@@ -118,7 +118,8 @@ class Description:
     def describe_status(self, format_name: NameFormatter = str) -> Status:
         """Return the short form of the checklist, or the outcome."""
         if self.checklist is None:
-            return describe_ending(self.ending or Ending("unrecorded"), format_name)
+            is_form = self.question.options == (OK,)
+            return describe_ending(self.ending or Ending("unrecorded"), format_name, is_form=is_form)
         if self.state is not None and self.state.callback is not None:
             return Status("pending", "Waiting for a callback", "Pending")
         return Status("pending", summarize_checklist(self.checklist, format_name), "Pending")

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from airflow_handoff._utils.text import capitalize_first, format_actor
 from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.presentation.checklist import NameFormatter, capitalize_you
-from airflow_handoff.hitl.question import APPROVE, REJECT, Answer, Vote
+from airflow_handoff.hitl.question import APPROVE, OK, REJECT, Answer, Vote
 from airflow_handoff.hitl.state import RequestState
 
 _VERBS: dict[tuple[str, ...], str] = {(APPROVE,): "approved", (REJECT,): "rejected"}
@@ -151,8 +151,11 @@ def describe_choice(options: Sequence[str]) -> str:
     return _VERBS.get(tuple(options)) or f"chose {', '.join(options)}"
 
 
-def describe_ending(ending: Ending, format_name: NameFormatter = str) -> Status:
-    """Describe who has decided a request, or why it is closed without a decision."""
+def describe_ending(ending: Ending, format_name: NameFormatter = str, *, is_form: bool = False) -> Status:
+    """Describe who has decided a request, or why it is closed without a decision.
+
+    :param is_form: Whether the request was a form, whose option ``OK`` its user never saw.
+    """
     if ending.outcome in _FIXED_TEXTS:
         label, text = _FIXED_TEXTS[ending.outcome]
         return Status("closed", text, label)
@@ -170,7 +173,7 @@ def describe_ending(ending: Ending, format_name: NameFormatter = str) -> Status:
         case "timed_out":
             return Status("closed", _describe_timeout(ending), "Timed out")
     if ending.is_decision:
-        return _describe_decision(ending, format_name)
+        return _describe_decision(ending, format_name, is_form=is_form)
     label = capitalize_first(ending.outcome.replace("_", " "))
     return Status("closed", f"This request is no longer open. Outcome: {label}.", label)
 
@@ -183,7 +186,7 @@ def _describe_timeout(ending: Ending) -> str:
     return "This request timed out without an answer."
 
 
-def _describe_decision(ending: Ending, format_name: NameFormatter) -> Status:
+def _describe_decision(ending: Ending, format_name: NameFormatter, *, is_form: bool) -> Status:
     kind = classify_answer(ending.options)
     deciders = name_deciders(ending, format_name)
     if ending.outcome.endswith("_by_rule"):
@@ -197,7 +200,8 @@ def _describe_decision(ending: Ending, format_name: NameFormatter) -> Status:
         text = "Rejected because too few approved"
     else:
         text = kind.capitalize()
-    if kind == "answered" and ending.options:
+    is_sent_form = is_form and ending.options == (OK,)
+    if kind == "answered" and ending.options and not is_sent_form:
         text += f": {', '.join(ending.options)}"
     return Status(kind, text, text)
 

@@ -29,8 +29,8 @@ def _remove_details(response: BufferedResponse, call: GuardedCall) -> BufferedRe
     if not entries or (call.user and apiserver.may_audit_all_dags(call.user)):
         return response
     # Airflow 3.1 can list an entry more than once.
-    living_ids = deleted_dags.filter_living_entries({entry["event_log_id"] for entry in entries})
+    deleted_ids = deleted_dags.filter_entries({entry["event_log_id"] for entry in entries})
     for entry in entries:
-        if entry["event_log_id"] not in living_ids:
+        if entry["event_log_id"] in deleted_ids:
             entry["extra"] = None
     return response.copy_with_json(content)

@@ -26,7 +26,7 @@ from airflow_handoff.hitl.presentation.refusals import describe_reasons
 from airflow_handoff.hitl.presentation.result import ENGLISH
 from airflow_handoff.hitl.presentation.rounds import REQUESTED_CHANGES
 from airflow_handoff.hitl.presentation.status import classify_answer, describe_choice
-from airflow_handoff.hitl.question import REJECT, Vote, extract_comment
+from airflow_handoff.hitl.question import OK, REJECT, Vote, extract_comment
 from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables.correction import CorrectionText
@@ -260,6 +260,12 @@ def build_answer_timeline(
     return _sort_by_time(entries), _WITHHELD_MESSAGE if answers.has_withheld else None
 
 
+def drop_form_option(entries: Sequence[TimelineEntry]) -> list[TimelineEntry]:
+    """Say "answered" for the option of a form, which its user never saw."""
+    choice = describe_choice([OK])
+    return [replace(entry, action="answered") if entry.action == choice else entry for entry in entries]
+
+
 def build_record_timeline(
     recorded: RecordedRequest, formats: Formats, reader: Reader, *, is_auditor: bool
 ) -> list[TimelineEntry]:
@@ -283,7 +289,7 @@ def build_record_timeline(
         if answer.counted is False:
             entry = replace(entry, notes=[*entry.notes, _explain_void_answer(answer)], is_void=True)
         entries.append(entry)
-    return _sort_by_time(entries)
+    return _sort_by_time(drop_form_option(entries) if recorded.is_form else entries)
 
 
 def _convert_answer(answer: RecordedAnswer, formats: Formats, *, shows_input: bool) -> TimelineEntry:

@@ -107,7 +107,7 @@ def summarize_request(closed: ClosedRequest, ending: Ending, names: DisplayNames
         closed.task_key,
         closed.stored.record if closed.stored else None,
         (recorded.question and recorded.question.subject) or humanize_id(closed.task_key.task_id),
-        _describe_status(ending, names),
+        _describe_status(ending, names, is_form=recorded.is_form),
         closed.last_activity_at,
         dag_name=read_extras(recorded.question).dag_name,
     )
@@ -116,9 +116,9 @@ def summarize_request(closed: ClosedRequest, ending: Ending, names: DisplayNames
     return row
 
 
-def _describe_status(ending: Ending, names: DisplayNames) -> Status:
+def _describe_status(ending: Ending, names: DisplayNames, *, is_form: bool) -> Status:
     """Use the label, unless only the whole sentence says why a task has recorded no outcome."""
-    status = describe_ending(ending, names.format_name)
+    status = describe_ending(ending, names.format_name, is_form=is_form)
     return status if ending.outcome in _EXPLAINED_OUTCOMES else status._replace(text=status.label)
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from airflow_handoff._schema import entries
 from airflow_handoff._utils.text import shorten_text
-from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.hitl.question import OK, Respondent
 from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.tables.review import Patch
@@ -41,7 +41,7 @@ def report_error(
     page.http_status = error.status
     if isinstance(error, NotSavedYet) and form_data:
         choice = f" “{shorten_text(', '.join(form_data.getlist('option')), 100)}”"
-        title = f"Your answer{'' if page.request.question.options == ('OK',) else choice} is not saved yet."
+        title = f"Your answer{'' if page.request.question.options == (OK,) else choice} is not saved yet."
         page.retry = Retry(title, error.reason, page.target.action, form_data.multi_items())
     if isinstance(error, ConfirmationRequired | NotSavedYet):
         return

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.presentation.description import Description
-from airflow_handoff.hitl.presentation.status import Status, describe_choice
+from airflow_handoff.hitl.presentation.status import Status
+from airflow_handoff.hitl.question import OK
 from airflow_handoff.hitl.verdict import Counted
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
@@ -42,9 +42,6 @@ from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.users.availability import Availability
 from airflow_handoff.server.services.users.display_names import DisplayNames
 from airflow_handoff.server.services.users.identity import AnyUser, SignedUser, to_respondent
-
-#: The only option of a plain form. Its button is called "Send".
-_OK = "OK"
 
 
 def build_page(
@@ -82,8 +79,8 @@ def build_page(
     page.obstacles = find_obstacles(stored_request, Availability(), outlook, names.format_name)
     logged_in_user = None if isinstance(user, SignedUser) else user
     page.timeline, page.withheld = timeline.build_timeline(request, formats, logged_in_user)
-    if request.question.options == (_OK,):
-        page.timeline = [_drop_choice(entry) for entry in page.timeline]
+    if request.question.options == (OK,):
+        page.timeline = timeline.drop_form_option(page.timeline)
     page.is_answered = receipt.has_answered(stored_request, user)
     page.stages = stages.read_earlier_stages(request, user, formats)
     feedback.report_error(page, user, form_data, error, keeps_input=builder is not None)
@@ -108,10 +105,6 @@ def build_page(
         _add_answered_table(page, files, form_data or forms.FormData())
     _add_receipt(page, stored_request, user)
     return page
-
-
-def _drop_choice(entry: timeline.TimelineEntry) -> timeline.TimelineEntry:
-    return replace(entry, action="answered") if entry.action == describe_choice([_OK]) else entry
 
 
 def _add_receipt(page: RequestPage, stored_request: StoredRequest, user: AnyUser) -> None:
@@ -199,10 +192,7 @@ def _choose_status(request: StoredRequest, description: Description, names: Disp
     if row and row.responded_by and is_answered and receipt.needs_validation(request, row.chosen_options):
         text = f"Answered by {names[str(row.responded_by.get('name'))]}, and being checked"
         return Status("checking", text, text)
-    status = description.describe_waiting(names.format_name)
-    if request.question.options == (_OK,) and status.kind == "answered":
-        return status._replace(text=status.text.removesuffix(f": {_OK}"))
-    return status
+    return description.describe_waiting(names.format_name)
 
 
 def _watch_closed_request(page: Page) -> None:

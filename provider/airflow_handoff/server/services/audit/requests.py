@@ -138,6 +138,11 @@ class RecordedRequest:
     def _request_details(self) -> list[AboutRequest]:
         return [entry.details for entry in reversed(self.filter_entries(AboutRequest))]
 
+    @property
+    def is_form(self) -> bool:
+        """Whether it has asked for values. The audit log does not have its options."""
+        return bool(self.question and self.question.values)
+
     def filter_entries(self, kind: type[D]) -> list[LogEntry[D]]:
         """Return the entries of one kind."""
         return audit_log.filter_by_kind(self.entries, kind)
