@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 from datetime import timedelta
 from decimal import Decimal
@@ -10,7 +11,6 @@ from pathlib import Path
 import pytest
 import sqlalchemy
 from dev.services import Postgres
-from tests.inprocess import test_uploads
 
 from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.testing.human import Human
@@ -212,8 +212,10 @@ def test_revise_until_accepted(human: Human) -> None:
 
 def test_every_example_has_a_test() -> None:
     """The test is named after the Dag."""
-    tests = {name.removeprefix("test_") for name in globals() if name.startswith("test_")}
-    tests |= {name.removeprefix("test_") for name in vars(test_uploads) if name.startswith("test_")}
+    sources = "".join(
+        path.read_text() for path in (Path(__file__), Path(__file__).with_name("test_uploads.py"))
+    )
+    tests = set(re.findall(r"^def test_(\w+)", sources, re.MULTILINE))
     assert {path.stem for path in EXAMPLES.glob("*.py")} <= tests
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import csv
 import io
 
 from tests.unit.spreadsheets import read_sheets
@@ -26,3 +27,9 @@ def download_decisions(run, user="admin", **query):
     headings, *rows = sheets["Decisions"]
     rows = [dict(zip(headings, row, strict=False)) for row in rows]
     return [row for row in rows if row["Dag"] == run.dag_id], dict(sheets["About"])
+
+
+def download_csv(run, user):
+    """Return the rows of the History's CSV, and the response."""
+    response = run.airflow.call(user, "GET", "/handoff/history/export.csv", params={"dag": run.dag_id})
+    return list(csv.DictReader(io.StringIO(response.text.removeprefix("\ufeff")))), response

@@ -90,3 +90,11 @@ def configure(airflow, monkeypatch):
         middleware = middleware.app
     monkeypatch.setattr(middleware, "_switches", {})
     return lambda name, value: monkeypatch.setenv(f"AIRFLOW__HANDOFF__{name.upper()}", value)
+
+
+@pytest.fixture
+def store(tmp_path, monkeypatch):
+    """A directory as ``[handoff] files_path``."""
+    from tests.model.object_storage import Store
+
+    return Store(tmp_path / "store", monkeypatch)

@@ -7,6 +7,9 @@ import random
 from datetime import date
 from decimal import Decimal
 
+from airflow.models import Log
+from airflow.utils.session import create_session
+from sqlalchemy import select
 from tests.unit.spreadsheets import read_sheets, records
 
 LARGE = random.Random(0).randbytes(300_000)
@@ -40,3 +43,25 @@ def read_changes(sheets, *columns):
 def read_record_page(run):
     """Return the HTML of the request's record."""
     return run.airflow.call("ada", "GET", run.url.replace("/answer", "/record")).text
+
+
+def logged(run, event):
+    """Return the ID and the details of a Dag's entries with this event."""
+    with create_session() as session:
+        query = select(Log.id, Log.extra).filter_by(dag_id=run.dag_id, event=event).order_by(Log.id)
+        return session.execute(query).all()
+
+
+def die_after_the_outcome(run):
+    """Resume the task, and lose its worker at the first API call after it has recorded the outcome."""
+    (ti,) = run.airflow.schedule(run.dag_id)
+    known = len(logged(run, "handoff_outcome"))
+    assert run.airflow.execute(ti, kill_if=lambda: len(logged(run, "handoff_outcome")) > known)
+    run.airflow.advance(run.dag_id)
+
+
+def effects(sheets):
+    """Return the approver of each decision, whether it counted, and its outcome."""
+    return [
+        (row.get("Approver"), row.get("Counted"), row.get("Outcome")) for row in records(sheets["Decisions"])
+    ]

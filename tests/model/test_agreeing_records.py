@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import csv
-import io
 import re
 from datetime import UTC, datetime, timedelta
 from random import Random
@@ -17,7 +15,7 @@ from airflow.providers.standard.operators import hitl as standard
 from airflow.utils.session import create_session
 from dev.payments import Payments
 from sqlalchemy import delete
-from tests.model.audit_downloads import download_decisions
+from tests.model.audit_downloads import download_csv, download_decisions
 from tests.model.history_pages import read_list_rows
 from tests.model.reviews import Review
 from tests.model.roles import add_user
@@ -28,11 +26,6 @@ from airflow_handoff.decorators import Question
 from airflow_handoff.operators.hitl import ApprovalOperator, EscalationStep
 
 _SUBJECTS = ("Alpha?", "Beta?", "Gamma?")
-
-
-def download_csv(run, user):
-    response = run.airflow.call(user, "GET", "/handoff/history/export.csv", params={"dag": run.dag_id})
-    return list(csv.DictReader(io.StringIO(response.text.removeprefix("\ufeff")))), response
 
 
 def compare_channels(run, user):

@@ -17,7 +17,7 @@ from tests.model.batches import (
     report,
     with_report,
 )
-from tests.model.test_next_steps import read_sentences
+from tests.model.next_steps import read_sentences
 from tests.tiers import mark_full
 
 from airflow_handoff.operators.hitl import ApprovalSummaryOperator

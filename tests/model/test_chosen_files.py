@@ -8,8 +8,17 @@ import re
 import pytest
 from airflow.sdk import task
 from tests.model.reviews import link
-from tests.model.test_uploads import FILE, OTHER_PDF, PDF, CheckedContract, ask_for, review_draft
-from tests.model.uploading import Store, Uploading, submit
+from tests.model.uploading import (
+    FILE,
+    OTHER_PDF,
+    PDF,
+    CheckedContract,
+    Store,
+    Uploading,
+    ask_for,
+    review_draft,
+    submit,
+)
 
 from airflow_handoff.operators.hitl import HITLEntryOperator
 

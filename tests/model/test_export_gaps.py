@@ -19,7 +19,10 @@ from tests.model.exports import (
     FILES,
     LARGE,
     as_cells,
+    die_after_the_outcome,
+    effects,
     export_sheets,
+    logged,
     read_changes,
     read_record_page,
     read_released_rows,
@@ -57,29 +60,9 @@ def send(run, user, **data):
     assert run.airflow.call(user, "POST", f"{run.api}/answer/review", json=body).is_success
 
 
-def logged(run, event):
-    with create_session() as session:
-        query = select(Log.id, Log.extra).filter_by(dag_id=run.dag_id, event=event).order_by(Log.id)
-        return session.execute(query).all()
-
-
 def rewrite(entry_id, extra):
     with create_session() as session:
         session.execute(update(Log).filter_by(id=entry_id).values(extra=extra))
-
-
-def die_after_the_outcome(run):
-    """Resume the task, and lose its worker at the first API call after it has recorded the outcome."""
-    (ti,) = run.airflow.schedule(run.dag_id)
-    known = len(logged(run, "handoff_outcome"))
-    assert run.airflow.execute(ti, kill_if=lambda: len(logged(run, "handoff_outcome")) > known)
-    run.airflow.advance(run.dag_id)
-
-
-def effects(sheets):
-    return [
-        (row.get("Approver"), row.get("Counted"), row.get("Outcome")) for row in records(sheets["Decisions"])
-    ]
 
 
 @pytest.mark.parametrize("crash", ["at once", "after the outcome"])

@@ -11,12 +11,12 @@ import pytest
 from airflow.sdk import BaseHook, Param
 from airflow.sdk._shared.secrets_masker import redact
 from airflow.sdk.log import mask_secret
+from tests.model.retried_requests import RETRY, Asking
 from tests.model.reviews import Review
 from tests.model.roles import add_user
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL
-from tests.model.test_complete_record import RETRY, Asking
-from tests.model.test_timeout_rule import time_out
+from tests.model.timeouts import time_out
 
 from airflow_handoff.compat.versions import HAS_AUDIT_LOGS_ALL, get_airflow_version
 from airflow_handoff.decorators import Question, ask, once, task

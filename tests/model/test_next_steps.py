@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import html
 import itertools
 import os
 import re
@@ -14,28 +13,13 @@ from airflow.sdk import task
 from dev.payments import Payments, add_step, invoices, pay, review
 from tests.model.generated import dags, rules, search
 from tests.model.generated.history import History
+from tests.model.next_steps import read_effects, read_sentences
 from tests.model.release import add_release_tasks, build_page_url
 
 from airflow_handoff.hitl.guards import forecast
 from airflow_handoff.operators.hitl import ApprovalOperator
 
 PLANS = list(itertools.islice(search.plans_for(7, short=True), int(os.environ.get("HANDOFF_PLANS", "40"))))
-
-
-def read_sentences(run, task_id="ask", map_index=-1, user="ada"):
-    """Return the text beside the buttons."""
-    page = run.airflow.call(user, "GET", build_page_url(run, task_id, map_index))
-    assert page.status_code == 200, page.text
-    paragraph = re.search('<p class="next-steps">(.*?)</p>', page.text)
-    return html.unescape(paragraph[1]).strip() if paragraph else ""
-
-
-def read_effects(run, task_id="ask", map_index=-1, user="ada"):
-    """Return what Details says about each option."""
-    page = run.airflow.call(user, "GET", build_page_url(run, task_id, map_index))
-    return dict(
-        re.findall('<dt><bdi>([^<]*)</bdi></dt><dd class="effect">(.*?)</dd>', html.unescape(page.text))
-    )
 
 
 def test_the_release_dag(airflow):

@@ -7,7 +7,6 @@ import json
 import threading
 import zipfile
 from datetime import timedelta
-from random import Random
 
 import pytest
 from airflow.models import xcom
@@ -16,9 +15,9 @@ from airflow.sdk import task
 from airflow.utils.session import create_session
 from dev.payments import Payments, pay
 from sqlalchemy import delete, select
+from tests.model.object_storage import SCAN, SETTING, Store, review_scan
 from tests.model.reviews import Review, link
 
-from airflow_handoff._request.files import file_checks
 from airflow_handoff._store import objects
 from airflow_handoff.decorators import Question, ask
 from airflow_handoff.operators.hitl import HITLOperator
@@ -26,39 +25,7 @@ from airflow_handoff.server.services import object_reads
 from airflow_handoff.server.services.answers.answer import AnswerService
 
 XCOM = getattr(xcom, "XComModelV2", xcom.XComModel)
-SETTING = "AIRFLOW__HANDOFF__FILES_PATH"
-SCAN = b"\xff\xd8\xff" + Random(1).randbytes(1_300_000)
 SHA256 = hashlib.sha256(SCAN).hexdigest()
-
-
-class Store:
-    """The directory, with the reads of the API server."""
-
-    def __init__(self, root, monkeypatch):
-        self.root, self.reads, self.is_down = root, [], False
-        read_object, read_beginning = objects.read_object, objects._read_beginning
-
-        def read_unless_down(*arguments):
-            if self.is_down:
-                raise ConnectionRefusedError("secret-host.example.org")
-            return read_beginning(*arguments)
-
-        monkeypatch.setenv(SETTING, f"file://{root}")
-        monkeypatch.setattr(objects, "_read_beginning", read_unless_down)
-        monkeypatch.setattr(objects, "read_object", lambda *a: self.reads.append(a) or read_object(*a))
-        monkeypatch.setattr(file_checks, "_PAUSE_SECONDS", 0)
-
-    def list_files(self):
-        return [path for path in self.root.rglob("*") if path.is_file()]
-
-
-@pytest.fixture
-def store(tmp_path, monkeypatch):
-    return Store(tmp_path / "store", monkeypatch)
-
-
-def review_scan(airflow, **arguments):
-    return Review(airflow, Question(result="Pay", attachments={"scan.jpg": SCAN}), **arguments)
 
 
 def download(run, user="ada"):

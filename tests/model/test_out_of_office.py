@@ -4,27 +4,14 @@ from __future__ import annotations
 
 import html
 import re
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 
 import pytest
+from tests.model.out_of_office import PAGE, day, delegations, submit
 from tests.model.run import Forms, Run
 from tests.model.scenarios import APPROVAL
 
-PAGE = "/handoff/out-of-office"
 WEEK = timedelta(days=7)
-
-
-def day(offset):
-    return str(datetime.now(UTC).date() + timedelta(days=offset))
-
-
-def submit(airflow, user="ada", **values):
-    _, fields = Forms(airflow.call(user, "GET", PAGE).text).forms[-1]
-    return airflow.call(user, "POST", PAGE, data=fields | values)
-
-
-def delegations(run):
-    return run.ok("ada", "GET", "/handoff/v1/delegations")["delegations"]
 
 
 @pytest.mark.parametrize("channel", [pytest.param("rest", marks=pytest.mark.full), "airflow"])

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 from tests.model.reviews import Page
 from tests.unit.code_blocks import blocks
-from tests.unit.operators.test_approval_imports import DECORATED_APPROVAL
+from tests.unit.operators.approval_sources import DECORATED_APPROVAL
 
 
 def start_run(airflow, source, dag_id, task_id):

@@ -10,7 +10,7 @@ from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import Asset, task
 from airflow.sdk.bases.xcom import BaseXCom
 from dev.payments import Payments, add_step, pay
-from tests.model.test_next_steps import read_effects
+from tests.model.next_steps import read_effects
 
 from airflow_handoff._schema.keys import XCom
 from airflow_handoff.compat import comms

@@ -8,7 +8,7 @@ import pytest
 from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import Asset, AssetAlias, TaskGroup, task, task_group
 from dev.payments import Payments, add_step, invoices, pay, review
-from tests.model.test_next_steps import read_effects
+from tests.model.next_steps import read_effects
 
 from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.findings import ignore_findings

@@ -10,7 +10,7 @@ from airflow.sdk.log import mask_secret
 from dev.payments import Payments, pay
 from tests.model.audit_downloads import read_entries
 from tests.model.reviews import Page, Review
-from tests.model.test_texts import TWO_APPROVERS, read_airflow_tab
+from tests.model.text_reviews import TWO_APPROVERS, read_airflow_tab
 from tests.tiers import mark_full
 
 from airflow_handoff.decorators import Question

@@ -13,6 +13,7 @@ from airflow.sdk.log import mask_secret
 from cryptography.fernet import Fernet
 from pydantic import BaseModel, field_validator
 from tests.model.reviews import Review, link
+from tests.model.rounds import Rounds
 from tests.tiers import mark_full
 
 from airflow_handoff._airflow import plugin_calls
@@ -21,38 +22,6 @@ from airflow_handoff._store import audit_log, records
 from airflow_handoff.decorators import Question
 from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.server.middleware import worker_calls
-
-
-class Rounds(Review):
-    """A review of numbered drafts.
-
-    :param build: Returns the result for the text of a draft.
-    """
-
-    def __init__(self, airflow, build=str, returns=None, **arguments):
-        self.build = build
-        self.calls = 0
-        self.reviews = []
-        self.failures = 0
-        # Airflow copies arguments, and with a bound method also its object.
-        defaults = {"revise": lambda context, comment, review: self.revise(review), "retries": 5}
-        super().__init__(airflow, self.generate, returns, retry_delay=0, **defaults | arguments)
-
-    def generate(self):
-        self.calls += 1
-        return self.build(f"Draft {self.calls}")
-
-    def revise(self, review):
-        if self.failures:
-            self.failures -= 1
-            raise ConnectionError("429 Too Many Requests")
-        self.reviews.append(review)
-        draft = self.generate()
-        return draft if isinstance(draft, Question) else Question(result=draft)
-
-    def request_changes(self, user, **data):
-        response = self.send(user, "Reject", **data)
-        assert response.status_code == 200, response.text
 
 
 def has_stored_draft(run):

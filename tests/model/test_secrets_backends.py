@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from tests.model.out_of_office import day, delegations, submit
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL
-from tests.model.test_out_of_office import day, delegations, submit
 
 
 def test_listed_delegations_are_those_that_apply(airflow, monkeypatch):

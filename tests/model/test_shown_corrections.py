@@ -9,8 +9,8 @@ from typing import Literal
 
 import pytest
 from pydantic import BaseModel
+from tests.model.object_storage import review_scan
 from tests.model.reviews import Page, Review
-from tests.model.test_object_storage import review_scan, store  # noqa: F401 - a fixture
 
 from airflow_handoff.decorators import Question
 
@@ -216,7 +216,7 @@ def test_each_label_names_its_row_as_the_page_shows_it(airflow):
     assert "Jan 29, 2027 / Bern excluded: Closed" in text
 
 
-def test_the_buttons_say_why_a_request_cannot_be_approved(airflow, store):  # noqa: F811
+def test_the_buttons_say_why_a_request_cannot_be_approved(airflow, store):
     run = review_scan(airflow, edit=True)
     page = run.open("ada").enter("field-0", "Pay half")
     store.is_down = True

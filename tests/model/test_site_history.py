@@ -17,11 +17,11 @@ from dev import history
 from dev.payments import Payments, add_step, invoices, pay, review
 from dev.plans import format_plan, record_statements
 from sqlalchemy import update
+from tests.model.retried_requests import RETRY, Asking, build_retried_operator
 from tests.model.reviews import Review
 from tests.model.roles import add_user
 from tests.model.run import Forms, Run
 from tests.model.scenarios import CALLBACK, RESULT_QUORUM, Scenario
-from tests.model.test_complete_record import RETRY, Asking, build_retried_operator
 
 from airflow_handoff._store import history as history_store
 from airflow_handoff.compat.versions import HAS_REGIONS

@@ -8,7 +8,7 @@ from collections import Counter
 import pytest
 from airflow.sdk import ObjectStoragePath, task
 from dev.payments import Payments, invoices, pay
-from tests.model.test_rounds import Rounds
+from tests.model.rounds import Rounds
 
 from airflow_handoff._results.rounds.revisions import ResultReviser
 from airflow_handoff.decorators import Question

@@ -7,9 +7,8 @@ from datetime import timedelta
 import pytest
 from airflow.providers.standard.operators import hitl as standard
 from dev.payments import Payments
-from tests.model.audit_downloads import download_decisions, read_entries
+from tests.model.audit_downloads import download_csv, download_decisions, read_entries
 from tests.model.history_pages import open_request_page, read_list_rows, strip_markup
-from tests.model.test_agreeing_records import download_csv
 
 from airflow_handoff.compat.versions import HAS_ANSWER_HISTORY, HAS_AWAITING_INPUT
 from airflow_handoff.operators.hitl import ApprovalOperator

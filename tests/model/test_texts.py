@@ -11,22 +11,17 @@ from airflow.sdk import task
 from dev.payments import Payments
 from dev.texts import LETTER, write_report
 from tests.model.reviews import Review
+from tests.model.text_reviews import TWO_APPROVERS, read_airflow_tab
 
 from airflow_handoff.decorators import Question
 from airflow_handoff.operators.hitl import ApprovalOperator
 
-TWO_APPROVERS = {"assigned_users": ["ada", "bob"], "required_approvals": 2}
 CORRECTED = LETTER.replace("20 EUR", "200 EUR")
 MARK = "refund <del>20</del><ins>200</ins> EUR"
 
 
 def read_unfolded_html(page):
     return re.sub(r"<details.*?</details>|data-draft='.*?'", "", page.response.text, flags=re.DOTALL)
-
-
-def read_airflow_tab(run):
-    path = f"/api/v2/dags/{run.dag_id}/dagRuns/R/taskInstances/review/-1/hitlDetails"
-    return run.airflow.call("admin", "GET", path, headers={"sec-fetch-site": "same-origin"}).json()["body"]
 
 
 def test_one_changed_digit_is_marked_on_every_page(airflow):

@@ -11,18 +11,12 @@ from airflow.utils.session import create_session
 from dev.payments import Payments, pay
 from sqlalchemy import delete
 from tests.model.reviews import Review
+from tests.model.timeouts import AUTO_APPROVE, DUE, time_out
 
 from airflow_handoff.decorators import Question
 from airflow_handoff.operators.hitl import ApprovalOperator
 
-DUE = {"response_timeout": timedelta(hours=1)}
-AUTO_APPROVE = {**DUE, "on_timeout": "auto_approve"}
 RETRY = {"retries": 1, "retry_delay": 0}
-
-
-def time_out(run):
-    run.airflow.clock.shift(timedelta(hours=2))
-    run.airflow.advance(run.dag_id)
 
 
 def clean_log_and_retry(run, task_id):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from airflow.sdk import Param, task
 from tests.model.reviews import Review, link
-from tests.model.test_timeout_rule import AUTO_APPROVE, time_out
+from tests.model.timeouts import AUTO_APPROVE, time_out
 from tests.model.uploading import BYTES, Store, Uploading, submit
 
 from airflow_handoff.decorators import Question

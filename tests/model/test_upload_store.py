@@ -12,8 +12,17 @@ from airflow.sdk import task
 from airflow.utils.session import create_session
 from sqlalchemy import delete
 from tests.model.reviews import Review
-from tests.model.test_uploads import FILE, OTHER_PDF, PDF, CheckedContract, ask_for, review_draft
-from tests.model.uploading import Store, Uploading, submit
+from tests.model.uploading import (
+    FILE,
+    OTHER_PDF,
+    PDF,
+    CheckedContract,
+    Store,
+    Uploading,
+    ask_for,
+    review_draft,
+    submit,
+)
 
 from airflow_handoff.decorators import ask
 from airflow_handoff.doctor import files

@@ -8,10 +8,23 @@ from datetime import timedelta
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
-from airflow.sdk import Param, task
-from pydantic import BaseModel, Field, field_validator
+from airflow.sdk import task
+from pydantic import BaseModel
 from tests.model.reviews import link
-from tests.model.uploading import BYTES, Store, Uploading, submit
+from tests.model.uploading import (
+    BYTES,
+    FILE,
+    OTHER_PDF,
+    PDF,
+    CheckedContract,
+    Contract,
+    Draft,
+    Store,
+    Uploading,
+    ask_for,
+    review_draft,
+    submit,
+)
 
 from airflow_handoff._request.files import file_checks
 from airflow_handoff._store.objects import TEST_STORE_VARIABLE
@@ -20,56 +33,14 @@ from airflow_handoff.files import FileUnreadable, UploadedFile
 from airflow_handoff.operators.hitl import HITLEntryOperator
 from airflow_handoff.server.services.uploads import MAX_UNUSED_UPLOADS
 
-PDF = b"%PDF-1.7 signed by Ada"
-OTHER_PDF = b"%PDF-1.7 signed by Bob"
-FILE = Param(type="object", format="file")
-
-
-class Contract(BaseModel):
-    signed: UploadedFile = Field(json_schema_extra={"extensions": [".pdf"], "maxBytes": 1000})
-    note: str = ""
-    receipt: UploadedFile | None = None
-
-
-class CheckedContract(Contract):
-    @field_validator("signed")
-    @classmethod
-    def check_signature(cls, file):
-        if b"signed" not in file.read_bytes():
-            raise ValueError("it has no signature")
-        return file
-
 
 class Deal(BaseModel):
     contract: Contract
 
 
-class Draft(BaseModel):
-    note: str
-    signed: UploadedFile | None = None
-
-
 @pytest.fixture(autouse=True)
 def store(tmp_path, monkeypatch):
     return Store(tmp_path / "store", monkeypatch)
-
-
-def ask_for(airflow, form=Contract, **arguments):
-    """Start an entry, whose result ``pay`` receives."""
-
-    def review():
-        """Send the contract"""
-
-    return Uploading(airflow, lambda: task.hitl_entry(form=form, **arguments)(review)())
-
-
-def review_draft(airflow, **arguments):
-    """Start an approval of a result to which approvers can add a file."""
-
-    def review() -> Draft:
-        return Draft(note="First")
-
-    return Uploading(airflow, lambda: task.approval(edit=True, **arguments)(review)())
 
 
 def describe(content):

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from urllib.parse import urlencode
 
+from airflow.sdk import Param, task
 from dev.payments import Payments, pay
+from pydantic import BaseModel, Field, field_validator
 from tests.model.reviews import Page, Review
 
 from airflow_handoff._store import objects
+from airflow_handoff.files import UploadedFile
 
 BYTES = {"content-type": "application/octet-stream"}
 
@@ -96,3 +99,53 @@ def submit(page, label, **files):
     if response.is_redirect:
         response = airflow.call(page.user, "GET", response.headers["location"], follow_redirects=True)
     return Page(page.run, page.user, response)
+
+
+PDF = b"%PDF-1.7 signed by Ada"
+OTHER_PDF = b"%PDF-1.7 signed by Bob"
+FILE = Param(type="object", format="file")
+
+
+class Contract(BaseModel):
+    """A form with a required PDF."""
+
+    signed: UploadedFile = Field(json_schema_extra={"extensions": [".pdf"], "maxBytes": 1000})
+    note: str = ""
+    receipt: UploadedFile | None = None
+
+
+class CheckedContract(Contract):
+    """A form whose validator reads the file."""
+
+    @field_validator("signed")
+    @classmethod
+    def check_signature(cls, file):
+        """Refuse a file that is not signed."""
+        if b"signed" not in file.read_bytes():
+            raise ValueError("it has no signature")
+        return file
+
+
+class Draft(BaseModel):
+    """A result with an optional file."""
+
+    note: str
+    signed: UploadedFile | None = None
+
+
+def ask_for(airflow, form=Contract, **arguments):
+    """Start an entry, whose result ``pay`` receives."""
+
+    def review():
+        """Send the contract"""
+
+    return Uploading(airflow, lambda: task.hitl_entry(form=form, **arguments)(review)())
+
+
+def review_draft(airflow, **arguments):
+    """Start an approval of a result to which approvers can add a file."""
+
+    def review() -> Draft:
+        return Draft(note="First")
+
+    return Uploading(airflow, lambda: task.approval(edit=True, **arguments)(review)())

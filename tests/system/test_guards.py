@@ -8,6 +8,7 @@ import pytest
 from dev.stack import Stack
 
 from tests.system.conftest import DAGS, Run
+from tests.system.xcoms import results
 
 DEPLOYMENTS = ["eu/db", "eu/web", "us/db", "us/web"]
 
@@ -24,12 +25,6 @@ def decide(run, *rejected):
         option, index = "Reject" if shown in rejected else "Approve", request["task_instance"]["map_index"]
         assert run.answer("ask", option, map_index=index).status_code == 200
     assert run.wait_run() == "success", run.describe()
-
-
-def results(run, task_id):
-    """Return what the successful instances of a task have returned."""
-    found = [one for one in run.task_instances() if (one["task_id"], one["state"]) == (task_id, "success")]
-    return sorted(run.xcom(task_id, map_index=one["map_index"]) for one in found)
 
 
 def mark(run, task_id, state):

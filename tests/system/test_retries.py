@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.system.test_guards import results
+from tests.system.xcoms import results
 
 pytestmark = [pytest.mark.full, pytest.mark.compat]
 

@@ -19,6 +19,7 @@ from dev.receivers import build_smtp_environment, run_mail_server
 from dev.stack import NEWEST, Stack
 
 from tests.system.keys import LINK_KEY
+from tests.system.teams import TwoTeams
 
 pytestmark = pytest.mark.full
 DAG_FILE = Path(__file__).with_name("dags") / "safety_approvals.py"
@@ -185,18 +186,6 @@ def test_mysql():
         assert re.search(
             r"Approved by [^<]*bob[^<]* and [^<]*carol", airflow.client().get("/handoff/history").text
         )
-
-
-class TwoTeams(Stack):
-    """Team ``a`` owns the Dags."""
-
-    def _migrate(self):
-        super()._migrate()
-        self.env["AIRFLOW__CORE__MULTI_TEAM"] = "True"
-        for team in ("team-a", "team-b"):
-            self.airflow("teams", "create", team)
-        [bundle] = json.loads(self.env[name := "AIRFLOW__DAG_PROCESSOR__DAG_BUNDLE_CONFIG_LIST"])
-        self.env[name] = json.dumps([bundle | {"team_name": "team-a"}])
 
 
 @pytest.mark.needs("postgresql")

@@ -7,7 +7,7 @@ import json
 import pytest
 from dev.stack import NEWEST
 
-from tests.system.test_safety import TwoTeams
+from tests.system.teams import TwoTeams
 
 PROGRAM = """
 from airflow_handoff_sdk import task

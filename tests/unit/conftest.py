@@ -1,4 +1,4 @@
-"""Fixtures that isolate unit tests from each other."""
+"""Fixtures that unit tests share, or that isolate them from each other."""
 
 from __future__ import annotations
 
@@ -31,3 +31,12 @@ def reset_bundle_configuration():
     manager = sys.modules.get("airflow.dag_processing.bundles.manager")
     if hasattr(manager, "_load_bundle_config_snapshot"):
         manager._load_bundle_config_snapshot.cache_clear()
+
+
+@pytest.fixture
+def driver():
+    """Airflow's task runner with a double for the supervisor."""
+    from dev.harness import mock_supervisor
+
+    with mock_supervisor() as made:
+        yield made

@@ -1,15 +1,13 @@
 """An answer is sent only by its own button, and never with half a date."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
-
 from __future__ import annotations
 
 from datetime import date
 
 import pytest
 from airflow.sdk import Param
-from dev.payments import Payments, pay
 from selenium.webdriver import Keys
+from tests.model.browser.questions import finish, open_question
 from tests.model.browser.tab import Tab, by_label
 from tests.model.browser.users import APPROVE
 from tests.model.reviews import Review, link
@@ -62,19 +60,6 @@ def press_enter_everywhere(browser, form):
         browser.press(Keys.ESCAPE)  # Enter opens a list.
         kinds.add(kind)
     return kinds
-
-
-def open_question(airflow, site, browser, operator, **arguments):
-    """Open the request of an operator, whose result ``pay`` receives."""
-    run = Payments(airflow, lambda: pay(operator(task_id="ask", subject="Pay?", **arguments).output))
-    return run, Tab(browser, site, f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=ask")
-
-
-def finish(run, site):
-    """Let the tasks run, and return what ``pay`` has received."""
-    with site.lock:
-        run.airflow.advance(run.dag_id)
-    return run.paid
 
 
 def delete_month(browser, selector):

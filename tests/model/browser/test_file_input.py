@@ -1,13 +1,10 @@
 """The script of a file field."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
-
 from __future__ import annotations
 
 from airflow.sdk import Param, task
 from tests.model.browser.tab import Tab
-from tests.model.test_uploads import ask_for, review_draft
-from tests.model.uploading import Store, Uploading
+from tests.model.uploading import Store, Uploading, ask_for, review_draft
 
 from airflow_handoff.files import UploadedFile
 

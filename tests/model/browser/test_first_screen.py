@@ -1,7 +1,5 @@
 """What approvers see of a large corrected table without scrolling. Screenshots are saved in ``.shots``."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
-
 from __future__ import annotations
 
 import pandas as pd

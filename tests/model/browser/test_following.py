@@ -1,7 +1,5 @@
 """The pages follow a run, without getting in the user's way."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
-
 from __future__ import annotations
 
 import pytest

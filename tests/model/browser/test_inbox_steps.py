@@ -1,7 +1,5 @@
 """The inbox by keyboard alone, and on a phone."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
-
 from __future__ import annotations
 
 import pytest

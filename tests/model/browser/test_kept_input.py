@@ -1,14 +1,12 @@
 """Fields, texts, options and comments are kept like the changes to a table. Secrets are not."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
-
 from __future__ import annotations
 
 import pytest
 from airflow.sdk import Param
 from selenium.webdriver import Keys
+from tests.model.browser.questions import finish, open_question
 from tests.model.browser.tab import Tab
-from tests.model.browser.test_enter import finish, open_question
 from tests.model.browser.users import APPROVE
 from tests.model.reviews import Review
 

@@ -1,7 +1,5 @@
 """What the user came for is on the first screen, and controls appear when they are of use."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
-
 from __future__ import annotations
 
 import pytest

@@ -1,7 +1,5 @@
 """An open page has the message and the status of a new one, and never gets another question unnoticed."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
-
 from __future__ import annotations
 
 import contextlib

@@ -1,7 +1,5 @@
 """The pane of attachments in a browser."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
-
 from __future__ import annotations
 
 import pytest

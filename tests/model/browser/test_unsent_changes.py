@@ -1,7 +1,5 @@
 """Single ways in which a browser has lost changes, or sent them too early."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
-
 from __future__ import annotations
 
 import pytest

@@ -1,7 +1,5 @@
 """Programs that run inside a Python task."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
-
 from __future__ import annotations
 
 import json

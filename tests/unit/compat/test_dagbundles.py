@@ -15,7 +15,7 @@ from airflow.dag_processing.bundles import manager
 
 from airflow_handoff._supervisor.dagbundles import open_dag_bundle
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.compat, pytest.mark.slow]
 
 
 def commit(repository: Path, word: str) -> str:

@@ -18,6 +18,8 @@ from airflow_handoff._supervisor.limits import (
 )
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 
+pytestmark = pytest.mark.compat
+
 
 @pytest.mark.skipif(not HAS_COORDINATORS, reason="stubs run from Airflow 3.3 on")
 def test_stub_limits() -> None:

@@ -14,6 +14,8 @@ from airflow_handoff._airflow.inprocess import DagFileUnreadable
 from airflow_handoff._utils.sdk_path import python_sdk_path
 from airflow_handoff.testing.native import load_native_dags
 
+pytestmark = pytest.mark.compat
+
 EXAMPLE = python_sdk_path().parent / "examples" / "sales.py"
 
 

@@ -18,6 +18,8 @@ from opentelemetry.sdk.metrics.export import Gauge, InMemoryMetricReader, Sum
 from airflow_handoff._airflow import metrics
 from airflow_handoff.compat.versions import HAS_TASK_METRICS
 
+pytestmark = pytest.mark.compat
+
 FOLDER = Path(__file__).parents[3] / "docs" / "observability"
 
 

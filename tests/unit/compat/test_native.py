@@ -8,6 +8,8 @@ import pytest
 
 from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_NATIVE_DAGS
 
+pytestmark = pytest.mark.compat
+
 
 @pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on")
 def test_import_after_airflow_coordinators() -> None:

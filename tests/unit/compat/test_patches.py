@@ -17,7 +17,7 @@ from airflow_handoff.compat.versions import HAS_NATIVE_DAGS, IS_LATEST_OR_NEWER
 from airflow_handoff.doctor.patches import check_dag_parsers, check_patches, check_routes
 from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.compat, pytest.mark.slow]
 
 PACKAGE = Path(airflow_handoff.__file__).parent
 PATCHING = re.compile(

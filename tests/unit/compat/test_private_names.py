@@ -1,7 +1,5 @@
 """The doctor checks every private name of Airflow that the source uses. ``pytest -s`` prints their number."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
-
 from __future__ import annotations
 
 import ast
@@ -18,6 +16,7 @@ from airflow_handoff.compat.versions import IS_LATEST_OR_NEWER, IS_UNTESTED
 from airflow_handoff.doctor import imports
 
 pytestmark = [
+    pytest.mark.compat,
     pytest.mark.slow,
     pytest.mark.skipif(not IS_LATEST_OR_NEWER, reason="Older versions cannot lose a name"),
 ]

@@ -9,6 +9,8 @@ import pytest
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.doctor import queues
 
+pytestmark = pytest.mark.compat
+
 
 @pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on")
 @pytest.mark.parametrize(

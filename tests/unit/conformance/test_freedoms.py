@@ -1,12 +1,10 @@
 """A target that takes each freedom of the protocol passes. ``test_miniatures.py`` has wrong ones."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
-
 from __future__ import annotations
 
 import pytest
 from tests.unit.conformance.miniatures import REFERENCE, manifest_line, write
-from tests.unit.conformance.test_miniatures import CASES, TIMEOUT_FACTOR, run_patiently, target_of
+from tests.unit.conformance.running import CASES, TIMEOUT_FACTOR, run_patiently, target_of
 
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.conformance.case import load_cases

@@ -10,41 +10,19 @@ from functools import partial
 
 import pytest
 from tests.unit.conformance.miniatures import MINIATURES, Miniature, write_reference
+from tests.unit.conformance.running import CASES, OMITTED, SCHEMA, TIMEOUT_FACTOR, run_patiently, target_of
 
 from airflow_handoff.capabilities.dimensions import load_known_dimensions
 from airflow_handoff.compat.versions import HAS_COORDINATORS
-from airflow_handoff.conformance.case import load_cases
-from airflow_handoff.conformance.runner import make_target, run_case, run_cases
+from airflow_handoff.conformance.runner import make_target, run_cases
 
 pytestmark = [
     pytest.mark.slow,
     pytest.mark.skipif(not HAS_COORDINATORS, reason="once is enough: with the newest Airflow"),
 ]
 
-#: The reference target has no native Dags, typed values or cancellation.
-OMITTED = [case for case in load_cases() if case.area == "dags" or case.task in ("typed_values", "clean_up")]
-CASES = {case.name: case for case in load_cases() if case not in OMITTED}
-#: Task arguments require this schema.
-SCHEMA = "2026-10-30"
 #: How many cases of other dimensions each miniature must pass; all of them with HANDOFF_MINIATURES=all.
 OTHERS = 2
-#: Allows for a busy machine. A hanging mutant waits 60 s, which is twice the resulting limit.
-TIMEOUT_FACTOR = 6.0
-
-
-def target_of(path):
-    """Return a program as a target."""
-    return make_target([sys.executable, "-E", "-s", str(path)], bundle=path, schema=SCHEMA)
-
-
-def run_patiently(case, target, *, hangs=False):
-    """Run a case. A mutant that hangs gets a short timeout, provided that it has started."""
-    case = case.scale_timeouts(TIMEOUT_FACTOR)
-    if hangs:
-        result = run_case(case.model_copy(update={"limit": 6.0}), target)
-        if not any(record.startup_failure for record in result.records):
-            return result
-    return run_case(case, target)
 
 
 def test_the_reference_target_passes_every_case(tmp_path):

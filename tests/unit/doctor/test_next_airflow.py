@@ -1,7 +1,5 @@
 """If Airflow renames something that Handoff looks up with a default, that is reported."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
-
 from __future__ import annotations
 
 import json

@@ -1,7 +1,5 @@
 """A file whose content contradicts its name."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
-
 from __future__ import annotations
 
 import io

@@ -1,6 +1,5 @@
 """Retries of failed deliveries, and the timeout of a request of which no user has heard."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
 from __future__ import annotations
 
 import pytest

@@ -1,6 +1,5 @@
 """Random outages and bounces, compared with the documented retries of each single message."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
 from __future__ import annotations
 
 import random

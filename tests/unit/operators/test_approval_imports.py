@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from tests.unit.operators.approval_sources import DECORATED_APPROVAL
 
 ROOT = Path(__file__).parents[3]
 PACKAGE = ROOT / "provider" / "airflow_handoff"
@@ -68,34 +69,6 @@ dag.resolve_template_files()
 LazyDeserializedDAG.from_dag(dag)
 print(json.dumps([name for name, module in sys.modules.items() if "__path__" not in dir(module)]))
 """
-
-DECORATED_APPROVAL = r'''
-from airflow.sdk import dag
-from airflow_handoff.decorators import Question, task
-
-
-def rewrite(context, comment, review):
-    return Question(result="Dear Kim,\n\nWe will refund 90 EUR.")
-
-
-@dag(schedule=None)
-def support_reply():
-    @task.approval(
-        edit=True, required_approvals=2, revise=rewrite, max_rounds=3, comment="required_on_reject"
-    )
-    def review(complaint: str) -> Question:
-        """Send this reply to the customer?"""
-        draft = "Dear Kim,\n\nWe will refund 30 EUR."
-        return Question(result=draft, attachments={"complaint.txt": complaint})
-
-    @task
-    def send(reply: str): ...
-
-    send(review("Subject: Order 4471 arrived damaged ..."))
-
-
-support_reply()
-'''
 
 
 def select_loaded(names, modules):

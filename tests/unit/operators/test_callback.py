@@ -11,6 +11,7 @@ import pytest
 from airflow.sdk import DAG
 from airflow.sdk import task as task_decorator
 from dev.harness import RUN_ID, SUSPENDED, Driver, build_event
+from tests.unit.operators.callbacks import posted, waits
 
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.delivery import callback
@@ -20,18 +21,6 @@ from airflow_handoff.operators.callback import CallbackFailed, ExternalCallbackO
 from airflow_handoff.operators.hitl import HumanTimeout
 
 SCHEMA = {"type": "object", "required": ["id"]}
-
-
-def waits(**arguments: Any) -> ExternalCallbackOperator:
-    """A task that waits for a callback."""
-    with DAG("d", schedule=None):
-        return ExternalCallbackOperator(task_id="paid", **arguments)
-
-
-def posted(status: str, payload: Any) -> dict[str, Any]:
-    """The event that a post resumes the task with."""
-    by = {"id": callback.CALLBACK_RESPONDENT.id, "name": "callback"}
-    return {**build_event(callback.RECEIVED, status=status, payload=payload), "responded_by_user": by}
 
 
 def keep_early(driver: Driver, *posts: dict[str, Any]) -> str:

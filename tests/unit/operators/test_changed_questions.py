@@ -1,5 +1,4 @@
 """An answer of ``ask()`` applies only to what was shown. ``sdks/questions.yaml`` has the shared rules."""
-# ruff: noqa: D101, D102, D103
 
 from __future__ import annotations
 

@@ -1,7 +1,5 @@
 """The rules for file fields that need no database. ``tests/model/test_uploads.py`` has the journeys."""
 
-# ruff: noqa: D101, D103 - the test names state the expected behavior
-
 from __future__ import annotations
 
 import json

@@ -6,8 +6,8 @@ import pytest
 from airflow.sdk import DAG, task
 from airflow.sdk._shared.secrets_masker import SecretsMasker
 from dev.harness import build_event
+from tests.unit.operators.callbacks import posted, waits
 from tests.unit.operators.conversations import AskingRun
-from tests.unit.operators.test_callback import posted, waits
 
 from airflow_handoff.compat import secrets
 from airflow_handoff.compat.masking import Masker

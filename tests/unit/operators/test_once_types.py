@@ -1,5 +1,4 @@
 """``once()`` keeps decimals, dates, times and durations in the first call, a replay and a retry."""
-# ruff: noqa: D101, D102, D103
 
 from __future__ import annotations
 

@@ -1,14 +1,12 @@
 """However an argument is set, the dependencies, the request page and the guards agree with the task."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
-
 from __future__ import annotations
 
 import json
 
 import pytest
 from tests.unit.operators.site_settings import HOUR, SUBJECTS, build_task, list_ways
-from tests.unit.operators.test_site_settings import ROOT, start
+from tests.unit.operators.site_tasks import ROOT, start
 
 from airflow_handoff._supervisor.serialization import dump_dag
 from airflow_handoff.hitl.guards import forecast

@@ -1,7 +1,5 @@
 """What a cluster policy sets with ``set_argument`` applies, whatever the Dag's code does."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
-
 from __future__ import annotations
 
 import dataclasses
@@ -11,7 +9,7 @@ import pytest
 from airflow.exceptions import AirflowClusterPolicyViolation
 from airflow.providers.standard.operators import hitl as standard
 from tests.unit.operators.site_settings import HOUR, SUBJECTS, build_task
-from tests.unit.operators.test_site_settings import TASK_POLICY, start
+from tests.unit.operators.site_tasks import TASK_POLICY, start
 
 from airflow_handoff import decorators
 from airflow_handoff._arguments.overrides import list_ignored_restrictions

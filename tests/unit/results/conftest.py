@@ -3,16 +3,8 @@
 from unittest import mock
 
 import pytest
-from dev.harness import mock_supervisor
 
 from airflow_handoff.operators.taskflow import ApprovalFunctionOperator
-
-
-@pytest.fixture
-def driver():
-    """Airflow's task runner with a double for the supervisor."""
-    with mock_supervisor() as made:
-        yield made
 
 
 @pytest.fixture

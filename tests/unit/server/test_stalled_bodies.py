@@ -1,7 +1,5 @@
 """A client that stops sending its body is given up."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
-
 from __future__ import annotations
 
 import asyncio

@@ -1,7 +1,5 @@
 """The setting ``files_path``: its paths, its limits and its check by the doctor."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
-
 from __future__ import annotations
 
 import contextlib

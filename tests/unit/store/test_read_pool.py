@@ -1,7 +1,5 @@
 """The limit and the deadline of reads from object storage."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
-
 from __future__ import annotations
 
 import threading

@@ -12,7 +12,7 @@ from pathlib import Path
 from tests.system.browser import Browser
 from tests.system.pages import log_in
 from tests.system.restored import database
-from tests.system.test_tables import arrive, enter
+from tests.system.table_steps import arrive, enter
 from tests.upgrade_fixtures.v0_4_0.record import build_stack
 
 if __name__ == "__main__":

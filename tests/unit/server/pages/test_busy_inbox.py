@@ -1,7 +1,5 @@
 """With several runs and blocked requests, the pages and the REST API say what is true."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
-
 from __future__ import annotations
 
 import html
@@ -13,6 +11,7 @@ from dev import rows
 from tests.unit.server.conftest import ROOT_PATH
 from tests.unit.server.pages.forms import form_of, send
 from tests.unit.server.pages.inbox.listed_requests import _secret, ask, subjects  # noqa: F401
+from tests.unit.server.pages.reading import extract_text, open_url
 
 from airflow_handoff._store import inbox
 from airflow_handoff.hitl.policy import Level, Rules
@@ -24,16 +23,6 @@ pytestmark = pytest.mark.asyncio
 ALICE, BOB, VIEWER = map(Respondent.from_value, ("alice", "bob", "viewer"))
 APPROVAL_BY_ALICE = Vote(chosen_options=("Approve",), respondent=ALICE)
 QUORUM = {"people": ["alice", "bob"], "policy": Rules(required_approvals=2, first=(ALICE, BOB))}
-
-
-async def open_url(api, url, user="alice"):
-    path = html.unescape(url).removeprefix(ROOT_PATH)
-    response = await api.call("GET", path, user=user, cookie=True)
-    return await open_url(api, response.headers["location"], user) if response.is_redirect else response
-
-
-def extract_text(response):
-    return " ".join(html.unescape(re.sub("<[^>]+>", "", response.text)).split())
 
 
 async def read_page(api, dag_id, user="alice"):

@@ -1,7 +1,5 @@
 """The queue gives a user her own work first, within her filter, and a bulk answer has her comment."""
 
-# ruff: noqa: D103, F811 - the test names state the expected behavior, and the fixtures are imported
-
 from __future__ import annotations
 
 import html
@@ -14,8 +12,8 @@ pytest.importorskip("airflow.models.hitl", reason="needs Airflow")
 from dev import rows
 from tests.unit.server.pages.forms import form_of, send
 from tests.unit.server.pages.inbox.listed_requests import _secret, ask, subjects  # noqa: F401
-from tests.unit.server.pages.inbox.test_shared_queue import fill_queue, require_groups, team  # noqa: F401
-from tests.unit.server.pages.test_busy_inbox import extract_text, open_url
+from tests.unit.server.pages.inbox.queues import fill_queue, require_groups
+from tests.unit.server.pages.reading import extract_text, open_url
 
 from airflow_handoff._store import records
 from airflow_handoff.hitl.policy import Rules

@@ -1,7 +1,5 @@
 """After an answer, a list has one message, which says whether anything is left."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
-
 from __future__ import annotations
 
 import html

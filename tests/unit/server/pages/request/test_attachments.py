@@ -1,7 +1,5 @@
 """Which attachments a browser may display, and where the page puts them."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
-
 from __future__ import annotations
 
 import pytest

@@ -8,7 +8,7 @@ from collections import Counter
 from datetime import UTC, datetime, timedelta
 from http.cookies import SimpleCookie
 from typing import Any
-from urllib.parse import parse_qs, urlencode, urlsplit
+from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
@@ -19,49 +19,20 @@ from dev import rows
 from tests.forged import forged_tokens
 from tests.unit.server.conftest import ROOT_PATH, Api
 from tests.unit.server.pages.forms import form_of, send
+from tests.unit.server.pages.links import (
+    EVIL,
+    MONA,
+    _keys,  # noqa: F401 - fixtures
+    address,
+    linked,
+    token_of,
+)
 
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
-from airflow_handoff.hitl.delivery.token import LinkClaim, LinkKeys
+from airflow_handoff.hitl.delivery.token import LinkKeys
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import FormField, Respondent
 from airflow_handoff.server.pages.app import decode_return_path
-
-KEY = "unit-test-key-unit-test-key"
-EVIL = "</textarea><script>alert(1)</script>\"'><img src=x onerror=alert(1)>"
-MONA = Respondent(id="7", name="mona")
-
-
-@pytest.fixture(autouse=True)
-def _keys(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Set the keys that sign links and forms."""
-    from airflow_handoff.compat import secrets
-
-    monkeypatch.setattr(secrets, "read_link_keys", lambda: KEY)
-    monkeypatch.setattr(secrets, "read_api_secret", lambda: "the-secret-of-the-api-server")
-
-
-def address(dag_id: str, **more: Any) -> str:
-    """The answer page of the task ``ask``."""
-    return "/handoff/answer?" + urlencode({"dag_id": dag_id, "run_id": "run", "task_id": "ask", **more})
-
-
-def token_of(ti_id: str, digest: str, **changed: Any) -> str:
-    """A token as a notifier makes it."""
-    facts = {
-        "ti_id": ti_id,
-        "digest": digest,
-        "user": MONA,
-        "expires_at": datetime.now(UTC) + timedelta(hours=1),
-        **changed,
-    }
-    return LinkKeys.parse(KEY).sign_claim(LinkClaim(**facts))
-
-
-def linked(dag_id: str, **asked: Any) -> tuple[str, str]:
-    """Create a request that takes links; return its attempt and its digest."""
-    question = asked.pop("asked", None) or rows.build_question()
-    ti_id = rows.add_task(dag_id, "run", "ask", asked=question, signed_links=True, **asked)
-    return ti_id, question.digest
 
 
 def answered(dag_id: str) -> Any:

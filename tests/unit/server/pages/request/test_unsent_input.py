@@ -1,7 +1,5 @@
 """A refusal gives back all that the user has typed, except passwords."""
 
-# ruff: noqa: D103 - the test names state the expected behavior
-
 from __future__ import annotations
 
 import html
@@ -14,7 +12,7 @@ pytest.importorskip("airflow.models.hitl", reason="needs Airflow")
 
 from dev import rows
 from tests.unit.server.pages.forms import form_of, send
-from tests.unit.server.pages.request.test_pages import EVIL, MONA, _keys, address, linked, token_of  # noqa: F401
+from tests.unit.server.pages.links import EVIL, MONA, _keys, address, linked, token_of  # noqa: F401
 
 from airflow_handoff._store import records
 from airflow_handoff.hitl.fields import CANONICAL
