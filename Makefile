@@ -140,13 +140,12 @@ else # A selection may match nothing in one of the parts.
 	@$(POSTGRESQL) $(FAB_BIN)/python $(PYTEST) $(SLOW) tests/model
 endif
 
-GENERATED_TESTS := $(wildcard tests/model/test_*generated*.py) tests/model/test_reference.py tests/model/browser
+# In one process, the folders of tests/model would still be running long after all other jobs of CI.
+GENERATED_TESTS := $(addprefix tests/model/,browser channels generated reference retries)
+FIRST_MODEL_TESTS := $(addprefix tests/model/,access answers guards)
 
 model-generated: $(FAB_ENV)
 	@$(POSTGRESQL) $(FAB_BIN)/python $(PYTEST) $(SLOW) $(GENERATED_TESTS)
-
-# In one process, these tests would still be running long after all other jobs of CI.
-FIRST_MODEL_TESTS := $(filter-out $(GENERATED_TESTS),$(wildcard tests/model/test_[a-p]*.py))
 
 model-regressions-1: $(FAB_ENV)
 	@$(POSTGRESQL) $(FAB_BIN)/python $(PYTEST) $(SLOW) $(FIRST_MODEL_TESTS)

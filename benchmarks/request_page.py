@@ -16,8 +16,8 @@ from pathlib import Path
 import httpx
 from benchmarks.common import list_process_trees, read_cpu_seconds
 from dev.processes import Component, find_free_port, kill_components
+from dev.samples.texts import edit_words, write_report
 from dev.stack import NEWEST, ROOT, Stack
-from dev.texts import edit_words, write_report
 
 DAGS = Path(__file__).parent / "request_page_dags"
 LIMIT = 1.2

@@ -21,7 +21,7 @@ ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
 from benchmarks.common import list_process_trees, load_results, read_cpu_seconds, save_results  # noqa: E402
-from dev import invoices  # noqa: E402
+from dev.samples import invoices  # noqa: E402
 
 KINDS = ("dictionaries", "models", "frame")
 ROWS = 10_000
@@ -87,7 +87,7 @@ def measure_ratios() -> dict[str, dict[str, float]]:
         assert stack.xcom(dag_id, run_id, "pay") == (ROWS - 1 if dag_id.startswith("approved") else ROWS)
         return seconds
 
-    allowed = {"AIRFLOW__CORE__ALLOWED_DESERIALIZATION_CLASSES": "airflow.* dev.invoices.*"}
+    allowed = {"AIRFLOW__CORE__ALLOWED_DESERIALIZATION_CLASSES": "airflow.* dev.samples.invoices.*"}
     found = {}
     with Stack(NEWEST, ROOT / "benchmarks" / "release_dags", database="postgresql", env=allowed) as stack:
         database = sqlalchemy.create_engine(stack.env["AIRFLOW__DATABASE__SQL_ALCHEMY_CONN"])

@@ -91,17 +91,21 @@ MUTATIONS = {
     "summary-needs-one": (">= self._count_needed_approvals(total)", ">= 1"),
 }
 
-_TABLES = ("tests/unit/guards",)
-_READS = ("tests/model/test_read_access.py", "-k")
-_DRAFTS = ("tests/model/test_rounds.py", "-k")
-_ROUNDS = ("tests/model/test_round_channels.py", "-k")
-_RETRIES = ("tests/model/test_changing_retries.py", "-k")
-_STARTS = ("tests/model/test_start_check.py", "-k")
-_FAILURES = ("tests/model/test_guard_failures.py", "-k")
-_ROWS = ("tests/model/test_generated_tables.py",)
-_CLASSES = ("tests/unit/results/test_generated_rows.py",)
-_FRAMES = ("tests/unit/results/test_frames.py", "-k", "as_it_was_shown")
-_EXPORT = ("tests/model/test_export_generated.py",)
+_TABLES = (
+    "tests/unit/hitl/guards",
+    "tests/unit/checks/test_wiring.py",
+    "tests/unit/request/downstream",
+)
+_READS = ("tests/model/access/test_read_access.py", "-k")
+_DRAFTS = ("tests/model/results/test_rounds.py", "-k")
+_ROUNDS = ("tests/model/messages/test_rounds.py", "-k")
+_RETRIES = ("tests/model/answers/test_decisions_after_retries.py", "-k")
+_STARTS = ("tests/model/guards/test_start_check.py", "-k")
+_FAILURES = ("tests/model/guards/test_guard_failures.py", "-k")
+_ROWS = ("tests/model/results/test_generated_tables.py",)
+_CLASSES = ("tests/unit/results/tables/test_generated_rows.py",)
+_FRAMES = ("tests/unit/results/tables/test_frames.py", "-k", "as_it_was_shown")
+_EXPORT = ("tests/model/records/test_export_generated.py",)
 _PROMISE = ("tests/unit/results/test_promise.py",)
 #: Mutations that particular tests must notice, with the arguments for pytest.
 TESTS = {
@@ -127,7 +131,7 @@ TESTS = {
     "moved-item-runs": (
         "if index == literal_index:",
         "if False:",
-        ("tests/model/test_mapped_items.py", "-k", "sorted_and_reworded"),
+        ("tests/model/guards/test_mapped_items.py", "-k", "sorted_and_reworded"),
     ),
     # Permissions and joins
     "history-lists-every-dag": (
@@ -138,7 +142,7 @@ TESTS = {
     "deleted-dags-pass-to-their-successors": (
         "return () if self.may_read_deleted_dags else (deleted_dags.match_living_dags(),)",
         "return ()",
-        ("tests/model/test_deleted_dags.py",),
+        ("tests/model/records/test_deleted_dags.py",),
     ),
     "backup-needs-no-permission": (
         'if not apiserver.may_access(user, "GET", "AUDIT_LOG", checked_dag_id):',
@@ -148,12 +152,12 @@ TESTS = {
     "marked-approval-is-bypassed": (
         "NOT_ASKED) and decision.routing is None",
         "NOT_ASKED)",
-        ("tests/model/test_conditional_approvals.py", "-k", "chosen_approval_as_skipped"),
+        ("tests/model/guards/test_conditional_approvals.py", "-k", "chosen_approval_as_skipped"),
     ),
     "viewer-may-withdraw": (
         "return is_requester and apiserver.may_access(",
         "return is_requester or apiserver.may_access(",
-        ("tests/model/test_withdrawal.py", "-k", "viewer"),
+        ("tests/model/answers/test_withdrawal.py", "-k", "viewer"),
     ),
     "delegate-fills-no-slot": (
         "vote.counts_for for vote in seated_votes",
@@ -308,24 +312,24 @@ TESTS = {
 }
 MUTATIONS |= {name: (pattern, replacement) for name, (pattern, replacement, _) in TESTS.items()}
 
-_RULES = ("tests/unit/operators/test_rules.py", "tests/unit/operators/test_policy.py")
+_RULES = ("tests/unit/operators/test_rules.py", "tests/unit/request/test_policy.py")
 _OPERATORS = ("tests/unit/operators/test_hitl.py",)
 _VOTES = ("tests/unit/server/services/answers/test_voting.py", "-k")
 #: CI runs only a few histories. These tests notice the same mutations there; the default is ``_RULES``.
 CI_TESTS = {
-    "changed-result-released": ("tests/unit/operators/test_held.py",),
+    "changed-result-released": ("tests/unit/results/test_held.py",),
     "user-may-mark-success": ("tests/unit/server/middleware/test_marks.py",),
-    "records-unprotected": ("tests/model/test_protected_records.py",),
+    "records-unprotected": ("tests/model/guards/test_protected_records.py",),
     "partial-clear-allowed": _TABLES,
     "start-ignores-pending": _TABLES,
     "start-ignores-indirect-approvals": _TABLES,
     "start-needs-every-parent": _TABLES,
-    "retry-taken-for-clear": ("tests/model/test_recovery.py", "-k", "worker_is_killed"),
+    "retry-taken-for-clear": ("tests/model/answers/test_recovery.py", "-k", "worker_is_killed"),
     "answer-refused-while-counting": (*_VOTES, "second_vote_waits"),
     "tickets-ignored": (*_VOTES, "ticket"),
     "late-answer-accepted": ("tests/unit/server/services/answers/test_answer.py", "-k", "late_answer"),
-    "timeout-ignores-tickets": ("tests/model/test_answer_order.py", "-k", "however_late"),
-    "timeout-overrules-users": ("tests/model/test_woken_tasks.py", "-k", "does_not_approve"),
+    "timeout-ignores-tickets": ("tests/model/answers/test_answer_order.py", "-k", "however_late"),
+    "timeout-overrules-users": ("tests/model/answers/test_woken_tasks.py", "-k", "does_not_approve"),
     "majority-is-one": _TABLES,
     "rejection-skips-first-index": _OPERATORS,
     "only-direct-tasks-skipped": _OPERATORS,

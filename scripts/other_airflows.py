@@ -29,33 +29,33 @@ REPORT = ROOT / "tests" / "patch-releases.md"
 #: All extras except ``mcp``, which needs a newer Starlette than Airflow 3.1 allows.
 EXTRAS = "airflow,apprise,client,holidays,pandas,server,slack,smtp,teams,testing,webhook"
 JOURNEY = (
-    "tests/model/test_installation.py",
-    "tests/model/test_refusals.py",
-    "tests/model/test_doctor.py::test_dag_proves_the_start_check",
+    "tests/model/operations/test_installation.py",
+    "tests/model/guards/test_refusals.py",
+    "tests/model/operations/test_doctor.py::test_dag_proves_the_start_check",
     "tests/unit/compat/test_imported_names.py",
 )
 #: These also cover votes, retries, every endpoint that can change a task, the decorators, mapping, the
 #: guards and a program of each coordinator.
 NEWEST_TESTS = (
     *JOURNEY,
-    "tests/model/test_partial_clears.py",
-    "tests/model/test_start_check.py",
-    "tests/model/test_recovery.py",
-    "tests/model/test_generated.py",
-    "tests/model/test_mapped_items.py",
-    "tests/model/test_rejections.py",
-    "tests/model/test_protected_records.py",
+    "tests/model/guards/test_partial_clears.py",
+    "tests/model/guards/test_start_check.py",
+    "tests/model/answers/test_recovery.py",
+    "tests/model/generated/test_histories.py",
+    "tests/model/guards/test_mapped_items.py",
+    "tests/model/guards/test_rejections.py",
+    "tests/model/guards/test_protected_records.py",
     "tests/inprocess/test_decorators.py",
     "tests/inprocess/test_runtime.py",
-    "tests/unit/compat/test_private_names.py",
+    "tests/unit/doctor/test_imports.py",
     "tests/unit/coordinators/test_go.py",
     "tests/unit/coordinators/test_languages.py",
     "tests/unit/coordinators/test_like_python.py",
     "tests/unit/coordinators/test_stub_options.py",
-    "tests/unit/coordinators/test_xcom_backend.py",
-    "tests/unit/operators/test_site_settings.py::test_default_execution_timeout_does_not_end_a_wait",
-    "tests/unit/operators/test_recorded_rules.py",
-    "tests/unit/operators/test_set_argument.py",
+    "tests/unit/supervisor/test_xcoms.py",
+    "tests/unit/arguments/test_effective.py::test_default_execution_timeout_does_not_end_a_wait",
+    "tests/unit/arguments/test_record.py",
+    "tests/unit/arguments/test_overrides.py",
 )
 #: The packages that have a column in the report.
 COLUMNS = ("sqlalchemy", "apache-airflow-providers-fab", "pandas")

@@ -48,10 +48,10 @@ celery: $(DEV_ENV) ## Run the journeys with CeleryExecutor
 		$(BIN)/python $(PYTEST) $(JOURNEYS) tests/system
 
 # These tests choose their own database and executor.
-EXECUTOR_TESTS := $(wildcard tests/system/test_kubernetes*.py) tests/system/test_edge.py
-UPGRADE_TESTS := $(wildcard tests/system/test_upgrade_*.py)
-STORE_TESTS := tests/system/test_s3.py tests/system/test_uploads.py
-SEPARATE_TESTS := $(EXECUTOR_TESTS) $(UPGRADE_TESTS) tests/system/test_managed.py $(STORE_TESTS)
+EXECUTOR_TESTS := $(wildcard tests/system/deployments/test_kubernetes*.py) tests/system/deployments/test_edge.py
+UPGRADE_TESTS := tests/system/upgrades
+STORE_TESTS := tests/system/deployments/test_s3.py tests/system/browsers/test_uploads.py
+SEPARATE_TESTS := $(EXECUTOR_TESTS) $(UPGRADE_TESTS) tests/system/deployments/test_managed.py $(STORE_TESTS)
 
 newest-deployments: $(ALL_ENVS) executors install-mysql
 	@$(BIN)/python $(PYTEST) -m "not shared and not older" $(SEPARATE_TESTS:%=--ignore=%) tests/system
@@ -68,8 +68,8 @@ browsers: $(FAB_ENV) ## Run the generated test of the pages in Chromium, WebKit 
 
 # Airflow 3.3.1 is also the patch release on which the guards need a workaround.
 managed: $(DEV_ENV) .venv-3.3.1-fab/ready ## Test a configuration like Amazon MWAA's, behind nginx
-	@.venv-3.3.1-fab/bin/python $(PYTEST) tests/model/test_refusals.py
-	@$(BIN)/python $(PYTEST) tests/system/test_managed.py
+	@.venv-3.3.1-fab/bin/python $(PYTEST) tests/model/guards/test_refusals.py
+	@$(BIN)/python $(PYTEST) tests/system/deployments/test_managed.py
 
 s3: $(DEV_ENV) .venv-$(OLDEST)-s3/ready .venv-$(NEWEST)-s3/ready ## Test attachments and uploads in S3, with the Amazon provider
 	@HANDOFF_VERSIONS=$(OLDEST),$(NEWEST) $(BIN)/python $(PYTEST) $(STORE_TESTS)

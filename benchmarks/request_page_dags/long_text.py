@@ -1,7 +1,7 @@
 """A report, which two users approve and can correct."""
 
 from airflow.sdk import DAG
-from dev.texts import write_report
+from dev.samples.texts import write_report
 
 from airflow_handoff.decorators import task
 

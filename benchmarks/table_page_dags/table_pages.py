@@ -9,7 +9,7 @@ from airflow.sdk import dag, task
 
 sys.path.append(str(Path(__file__).resolve().parents[2]))
 
-from dev.supplier_invoices import Invoice, build_invoices
+from dev.samples.supplier_invoices import Invoice, build_invoices
 
 
 @dag(schedule=None)

@@ -1,4 +1,4 @@
-"""Run the recipes that need only one Dag run. ``tests/model/test_recipes.py`` has the others."""
+"""Run the recipes that need only one Dag run. ``tests/model/operations/test_recipes.py`` has the others."""
 
 from __future__ import annotations
 

@@ -8,8 +8,8 @@ from decimal import Decimal
 
 import pytest
 from airflow.sdk import DAG, ObjectStoragePath, task
-from dev import invoices
-from dev.invoices import PaymentRun
+from dev.samples import invoices
+from dev.samples.invoices import PaymentRun
 
 from airflow_handoff.decorators import Question
 from airflow_handoff.exceptions import InvalidQuestion

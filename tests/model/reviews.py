@@ -10,9 +10,9 @@ from urllib.parse import urlencode
 from airflow.models import xcom
 from airflow.sdk import task
 from airflow.utils.session import create_session
-from dev import invoices
-from dev.invoices import PaymentRun
 from dev.payments import Payments, pay
+from dev.samples import invoices
+from dev.samples.invoices import PaymentRun
 from sqlalchemy import update
 
 from airflow_handoff._schema.envelopes import strip_envelopes

@@ -173,7 +173,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         version = (version_of(item) or "") if shared else ""
         parameters = item.callspec.params if hasattr(item, "callspec") else {}
         # An upgrade test has one deployment for each earlier release.
-        deployment = (item.path.name, version_of(item) or "", parameters.get("release", ""))
+        deployment = (item.path.name, version_of(item) or "", str(parameters.get("release", "")))
         # Tests in a module consume its requests in source order.
         turn = () if shared else (deployment, item.location[1])
         return shared, version, not takes_part(item), item.get_closest_marker("alone") is not None, turn

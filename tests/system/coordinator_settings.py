@@ -119,7 +119,7 @@ COORDINATORS |= {
         "kwargs": {"executables_root": [str(README_ROOT / "static")]},
     },
 }
-for _test in Path(__file__).parent.glob("test_sdk_*.py"):
+for _test in Path(__file__).parent.glob("programs/test_sdk_*.py"):
     _language = _test.stem.removeprefix("test_sdk_")
     COORDINATORS[_language] = {
         "classpath": f"{_OURS}.ExecutableCoordinator",

@@ -1,6 +1,6 @@
 # Every private member, serialized field and class name of Airflow that Handoff uses, under the module that defines or
 # writes it. `handoff doctor` reports those that the code of that module no longer has, and finds imports by itself.
-# tests/unit/compat/test_private_names.py finds the names in the source, and says what to add or remove.
+# tests/unit/doctor/test_imports.py finds the names in the source, and says what to add or remove.
 airflow.dag_processing.dagbag: [_importer_registry, _validate_executor_fields]
 airflow.jobs.scheduler_job_runner:
   [_AIRFLOW_PROCESS_CONTEXT, _get_num_times_stuck_in_queued, _process_executor_events, _verify_integrity_if_dag_changed]

@@ -139,7 +139,7 @@ def build_scaffold_files(name: str, title: str | None = None) -> tuple[ScaffoldF
             remaining_work="how to write and build a task",
         ),
         ScaffoldFile(
-            f"tests/system/test_sdk_{name}.py",
+            f"tests/system/programs/test_sdk_{name}.py",
             "the system test",
             texts["system_test.py"],
             placeholder='\nBUILD = ""\n',

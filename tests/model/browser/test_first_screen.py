@@ -5,7 +5,7 @@ from __future__ import annotations
 import pandas as pd
 import pytest
 from airflow.sdk import task
-from dev import supplier_invoices
+from dev.samples import supplier_invoices
 from pydantic import BaseModel
 from selenium.webdriver import Keys
 from tests.model.browser.tab import Tab, by_label

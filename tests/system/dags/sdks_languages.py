@@ -4,7 +4,7 @@ from pathlib import Path
 
 from airflow.sdk import dag, task
 
-for _test in Path(__file__).parents[1].glob("test_sdk_*.py"):
+for _test in Path(__file__).parents[1].glob("programs/test_sdk_*.py"):
     _language = _test.stem.removeprefix("test_sdk_")
 
     @dag(f"sdks_{_language}", schedule=None)

@@ -11,8 +11,8 @@ from airflow_handoff.decorators import Question
 
 sys.path.append(str(Path(__file__).resolve().parents[3]))
 
-from dev import invoices, supplier_invoices
-from dev.invoices import PaymentRun
+from dev.samples import invoices, supplier_invoices
+from dev.samples.invoices import PaymentRun
 
 PDF = b"%PDF-1.4\n1 0 obj<</Type/Catalog>>endobj\ntrailer<</Root 1 0 R>>\n%%EOF\n"
 

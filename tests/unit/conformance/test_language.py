@@ -27,7 +27,7 @@ FILES = [
     "sdks/cpp/capabilities.yaml",
     "sdks/cpp/conformance/TARGET.md",
     "docs/language-sdks/sdk-cpp.md",
-    "tests/system/test_sdk_cpp.py",
+    "tests/system/programs/test_sdk_cpp.py",
 ]
 
 
@@ -62,7 +62,7 @@ def test_new_language_creates_four_files(checkout):
         1,
         "to write sdks/cpp/capabilities.yaml: the SDK's capabilities, starting with `success`\n"
         "to write docs/language-sdks/sdk-cpp.md: how to write and build a task\n"
-        "to write tests/system/test_sdk_cpp.py: BUILD, the command that builds the `double` task\n",
+        "to write tests/system/programs/test_sdk_cpp.py: BUILD, the command that builds the `double` task\n",
     )
     for piece in build_scaffold_files("cpp"):
         path = checkout / piece.path

@@ -1,4 +1,4 @@
-"""Edge cases of the behavior that ``tests/system/test_parity.py`` compares with a Python task."""
+"""Edge cases of the behavior that ``tests/system/programs/test_parity.py`` compares with a Python task."""
 
 from __future__ import annotations
 

@@ -45,7 +45,7 @@ def _apart(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     monkeypatch.setenv("AIRFLOW__API__BASE_URL", "https://airflow.example.org")
     monkeypatch.setattr(runtimes, "read_stubs_by_queue", dict)
-    # These are slow, and do not depend on the configuration. tests/model/test_installation.py runs them.
+    # These are slow, and do not depend on the configuration. The model test of an installation runs them.
     monkeypatch.setattr(examination, "check_imports", list)
     monkeypatch.setattr(examination.patches, "check_patches", list)
     monkeypatch.setattr(examination.patches, "check_routes", list)

@@ -103,22 +103,28 @@ ROWS = {
 #: The rows that other tests back.
 TESTS = {
     "The Dag has `params`": "test_dag_params_are_not_form_fields",
-    "A text field is left empty": "tests/model/test_reason.py::test_an_empty_text_is_accepted_unless",
-    "An answer arrives after `": "tests/model/test_answer_order.py::test_a_late_vote_is_refused",
+    "A text field is left empty": (
+        "tests/model/pages/test_comment_field.py::test_an_empty_text_is_accepted_unless"
+    ),
+    "An answer arrives after `": "tests/model/answers/test_answer_order.py::test_a_late_vote_is_refused",
     "A request with `defaults=[]`": "test_empty_defaults_are_no_defaults",
-    "Only `[core] default_task": "tests/unit/operators/test_site_settings.py::test_default_execution_timeout",
-    "`default_args` has `options`": "tests/unit/operators/test_site_settings.py::test_every_way_has_the",
+    "Only `[core] default_task": "tests/unit/arguments/test_effective.py::test_default_execution_timeout",
+    "`default_args` has `options`": "tests/unit/arguments/test_effective.py::test_every_way_has_the",
     "A request is created": "test_notifiers_run_before_the_request_is_stored",
     "A rejection or branch sets": "test_a_rejection_or_branch_returns_the_answer",
-    "An approval with `outlets`": "tests/unit/guards/test_wiring.py::test_rejection_emits_no_asset_event",
-    "A task with `all_done`": "tests/model/test_batches.py::test_report_of_a_single_approval_runs",
-    "A `HITLOperator` with Approve": "tests/model/test_rejection_plan.py::test_reject_that_nothing_reads",
-    "A task reads a key": "tests/unit/results/test_result_keys.py::test_the_keys_of_an_answer_arrive",
-    "A request has a downstream": "tests/model/test_keys.py::test_keys_cost_one_call",
-    "A task takes the operator": "tests/unit/guards/test_wiring.py::test_task_that_takes_the_operator",
-    "A subclass has a class": "tests/unit/guards/test_wiring.py::test_ignored_restriction_fails",
-    "During a run, an edit": "tests/model/test_rejections.py::test_replaced_item_inherits_no_approval",
-    "A task reads `responded_by_user": "tests/model/test_identity.py::test_the_result_has_the_username",
+    "An approval with `outlets`": "tests/unit/checks/test_wiring.py::test_rejection_emits_no_asset_event",
+    "A task with `all_done`": "tests/model/guards/test_batches.py::test_report_of_a_single_approval_runs",
+    "A `HITLOperator` with Approve": (
+        "tests/model/guards/test_rejection_plan.py::test_reject_that_nothing_reads"
+    ),
+    "A task reads a key": "tests/unit/results/test_keys.py::test_the_keys_of_an_answer_arrive",
+    "A request has a downstream": "tests/model/results/test_keys.py::test_keys_cost_one_call",
+    "A task takes the operator": "tests/unit/checks/test_wiring.py::test_task_that_takes_the_operator",
+    "A subclass has a class": "tests/unit/checks/test_wiring.py::test_ignored_restriction_fails",
+    "During a run, an edit": "tests/model/guards/test_rejections.py::test_replaced_item_inherits_no_approval",
+    "A task reads `responded_by_user": (
+        "tests/model/access/test_identity.py::test_the_result_has_the_username"
+    ),
     "A link to the request": "test_a_link_keeps_the_path_and_encodes_ids",
 }
 

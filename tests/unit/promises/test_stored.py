@@ -12,7 +12,7 @@ from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
-from dev import invoices
+from dev.samples import invoices
 
 from airflow_handoff._kinds import callbacks
 from airflow_handoff._results import display

@@ -12,7 +12,7 @@ from typing import TypedDict
 import pytest
 import time_machine
 from airflow.sdk.log import mask_secret
-from dev import invoices
+from dev.samples import invoices
 from pydantic import AliasPath, BaseModel, Field, SecretStr, computed_field, field_validator, model_validator
 from tests.unit.results.approvals import Approval
 

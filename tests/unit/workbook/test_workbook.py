@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from dev import invoices
+from dev.samples import invoices
 from tests.unit.spreadsheets import read_sheets, records
 
 from airflow_handoff import _workbook

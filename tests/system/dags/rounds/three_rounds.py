@@ -1,7 +1,7 @@
 """A reply that takes three rounds, and other output of a model that is hard to display."""
 
 from airflow.sdk import DAG
-from dev.texts import LETTER
+from dev.samples.texts import LETTER
 
 from airflow_handoff.decorators import Question, task
 from airflow_handoff.notifications.smtp import RequestMail

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from datetime import date
 
 from airflow.sdk import DAG
-from dev.texts import LETTER, QUERY, write_report
+from dev.samples.texts import LETTER, QUERY, write_report
 
 from airflow_handoff.decorators import Question, task
 from airflow_handoff.notifications.smtp import RequestMail

@@ -6,7 +6,7 @@ import itertools
 import random
 
 import pytest
-from dev.texts import LETTER, edit_words, write_report
+from dev.samples.texts import LETTER, edit_words, write_report
 
 from airflow_handoff.hitl.presentation.text_changes import mark_changes, select_long_texts, summarize_changes
 from airflow_handoff.hitl.presentation.text_comparison import compare_texts

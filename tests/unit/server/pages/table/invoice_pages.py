@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dev import invoices
+from dev.samples import invoices
 from tests.model.reviews import INVOICES
 
 ROWS = invoices.build_rows(300)

@@ -7,8 +7,8 @@ from datetime import date
 from decimal import Decimal
 
 import pytest
-from dev import invoices
-from dev.invoices import PaymentRun
+from dev.samples import invoices
+from dev.samples.invoices import PaymentRun
 from tests.unit.server.pages.table.invoice_pages import (
     ROWS,
     index_released_invoices,

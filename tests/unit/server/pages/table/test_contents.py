@@ -8,8 +8,8 @@ import re
 from decimal import Decimal
 
 import pytest
-from dev import invoices
-from dev.invoices import PaymentRun
+from dev.samples import invoices
+from dev.samples.invoices import PaymentRun
 from tests.unit.server.pages.table.invoice_pages import (
     ROSSI,
     open_invoices,
