@@ -41,23 +41,31 @@ $(DEMO_ENV) $(TEST_ENV): .venv-$(NEWEST)/ready-%: constraints/airflow-$(NEWEST).
 
 QUICK := -m "not slow and not full"
 WORKERS := -n auto --maxprocesses 4 --dist loadgroup
-REPORTS := build/tests/unit.xml build/tests/dags.xml
+# Two processes, of which each has about half of the work. Each of xdist's workers would collect all files.
+FIRST_UNIT_TESTS := $(addprefix tests/unit/,server capabilities client conformance docs hitl notifications store wire)
+REPORTS := build/tests/unit-1.xml build/tests/unit-2.xml build/tests/demo-test.xml
 
 demo: $(DEMO_ENV) ## Run the demo on a temporary Airflow (KEEP=1 leaves it running)
 	@$(BIN)/python scripts/demo.py $(if $(KEEP),--keep)
 
+test: JOBS := 3
 test: $(TEST_ENV) ## Run the quick tests, and one run on a real Airflow
+	@echo "Running the unit tests, and a Dag on a real Airflow"
 	@rm -f $(REPORTS)
-	@$(MAKE) --no-print-directory unit demo-test; status=$$?; \
+	@$(MAKE) $(PARALLEL) demo-test unit-1 unit-2; status=$$?; \
 		$(BIN)/python scripts/print_totals.py $(REPORTS); exit $$status
 
 demo-test: $(TEST_ENV)
-	@echo "Running a Dag on a real Airflow"
-	@$(BIN)/python $(PYTEST) -m smoke --junitxml build/tests/dags.xml tests/system/test_demo.py
+	@$(BIN)/python $(PYTEST) -m smoke --junitxml build/tests/$@.xml tests/system/test_demo.py
+
+unit-1: $(TEST_ENV)
+	@$(BIN)/python $(PYTEST) $(QUICK) --junitxml build/tests/$@.xml $(FIRST_UNIT_TESTS)
+
+unit-2: $(TEST_ENV)
+	@$(BIN)/python $(PYTEST) $(QUICK) --junitxml build/tests/$@.xml $(FIRST_UNIT_TESTS:%=--ignore=%) tests/unit
 
 unit: $(TEST_ENV) ## Run the quick unit tests
-	@echo "Running the unit tests"
-	@$(BIN)/python $(PYTEST) $(QUICK) $(WORKERS) --junitxml build/tests/unit.xml tests/unit
+	@$(BIN)/python $(PYTEST) $(QUICK) $(WORKERS) tests/unit
 
 smoke: $(TEST_ENV) ## Run one approval on a real Airflow
 	@$(BIN)/python $(PYTEST) -m smoke tests/system/test_demo.py
@@ -72,7 +80,7 @@ types: $(DEV_ENV) ## Type-check the provider and the Python SDK
 docs: $(DEV_ENV) ## Build docs/_build/html; warnings are errors
 	@$(BIN)/python -m sphinx -W --keep-going -q -b html docs docs/_build/html
 
-.PHONY: help demo test demo-test unit smoke lint types docs
+.PHONY: help demo test demo-test unit unit-1 unit-2 smoke lint types docs
 
 # -- Environments
 

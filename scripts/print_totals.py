@@ -11,7 +11,7 @@ from xml.etree import ElementTree
 def main(paths: list[str]) -> None:
     """Add up the reports."""
     totals: Counter[str] = Counter()
-    for path in filter(os.path.exists, paths):  # After a failure, the later suites do not run.
+    for path in filter(os.path.exists, paths):  # A suite that cannot start writes none.
         for suite in ElementTree.parse(path).iter("testsuite"):  # noqa: S314 - pytest has just written it
             for name in ("tests", "failures", "errors", "skipped"):
                 totals[name] += int(suite.attrib[name])

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import sys
+from pathlib import Path
 
 import hypothesis
 import pytest
+from scripts.environment import NEWEST
 
 # Time limits fail at random on a busy machine.
 hypothesis.settings.register_profile(
@@ -15,6 +17,12 @@ hypothesis.settings.register_profile(
     suppress_health_check=[hypothesis.HealthCheck.too_slow],
 )
 hypothesis.settings.load_profile("untimed")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """In the pinned environment, a warning about this project's own code is an error."""
+    if Path(sys.prefix).resolve().name == f".venv-{NEWEST}":
+        config.addinivalue_line("filterwarnings", r"error:::(airflow_handoff|benchmarks|dev|scripts|tests)\.")
 
 
 @pytest.fixture(autouse=True)

@@ -441,6 +441,7 @@ def list_names(build):
 
 @pytest.mark.compat
 @pytest.mark.parametrize(("name", "build"), MISTAKES, ids=[name for name, _ in MISTAKES])
+@pytest.mark.filterwarnings("ignore:Using execution_timeout as the response timeout")
 def test_a_mistake_is_found_and_its_remedy_removes_it(name, build):
     assert list_names(lambda: build(False)) == [name]
     assert list_names(lambda: build(True)) == []
@@ -455,6 +456,7 @@ def test_an_honest_dag_has_no_finding(name):
     assert list_names(HONEST[name]) == []
 
 
+@pytest.mark.filterwarnings("ignore:Using execution_timeout as the response timeout")
 def test_parsing_warns_only_about_the_three_earlier_findings():
     names = {name for name, build in MISTAKES if parsed(lambda build=build: build(False))[1]}
     assert names == {"never-superseded", "unmatched-items", "runs-for-rejected-items"}

@@ -176,7 +176,7 @@ async def test_departed_users_are_not_emailed(api: Api, dag_id: str) -> None:
 
     found = HandoffMiddleware(Starlette(routes=[Route("/execution/xcoms/{rest:path}", airflow)]))
     attempt = rows.add_task(dag_id, "run", "ask")
-    token = jwt.encode({"sub": attempt}, "a secret that Airflow has looked at, long enough")
+    token = jwt.encode({"sub": attempt}, None, "none")
     headers = {"authorization": f"Bearer {token}"}
     xcoms = f"http://airflow.example/execution/xcoms/{dag_id}/run/ask"
     async with httpx.AsyncClient(transport=httpx.ASGITransport(found), headers=headers) as task:

@@ -17,7 +17,7 @@ from tests.unit.code_blocks import ROOT
 
 from airflow_handoff.cli import handoff
 
-pytestmark = pytest.mark.compat
+pytestmark = [pytest.mark.compat, pytest.mark.slow]
 
 HEADER = "from airflow.sdk import DAG, task\n"
 SHARED = """

@@ -19,7 +19,7 @@ from airflow_handoff.hitl.presentation.text import humanize_id
 from airflow_handoff.hitl.question import FormField, Respondent, Vote
 from airflow_handoff.server.services import obstacles
 
-pytestmark = pytest.mark.asyncio
+pytestmark = [pytest.mark.asyncio, pytest.mark.slow]
 ALICE, BOB, VIEWER = map(Respondent.from_value, ("alice", "bob", "viewer"))
 APPROVAL_BY_ALICE = Vote(chosen_options=("Approve",), respondent=ALICE)
 QUORUM = {"people": ["alice", "bob"], "policy": Rules(required_approvals=2, first=(ALICE, BOB))}

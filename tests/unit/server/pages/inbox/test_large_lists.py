@@ -23,7 +23,7 @@ from airflow_handoff.hitl.question import Vote
 from airflow_handoff.server.services.audit import history
 from airflow_handoff.server.services.lists import inbox
 
-pytestmark = pytest.mark.asyncio
+pytestmark = [pytest.mark.asyncio, pytest.mark.slow]
 
 
 async def follow(api: Api, path: str, key: str, user: str = "admin") -> list[Any]:

@@ -19,7 +19,7 @@ from airflow_handoff._store import records
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.presentation.status import describe_choice
 
-pytestmark = pytest.mark.asyncio
+pytestmark = [pytest.mark.asyncio, pytest.mark.slow]
 TWO_GROUPS = require_groups((1, "alice bob"), (1, "admin"))
 
 

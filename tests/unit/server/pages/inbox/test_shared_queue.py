@@ -31,7 +31,7 @@ from airflow_handoff.server.pages.inbox import list_query
 from airflow_handoff.server.services.lists import inbox, next_request
 from airflow_handoff.server.services.users import reservations
 
-pytestmark = pytest.mark.asyncio
+pytestmark = [pytest.mark.asyncio, pytest.mark.slow]
 VARIABLE = "handoff_reservations"
 
 

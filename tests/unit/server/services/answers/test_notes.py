@@ -33,7 +33,7 @@ async def push(dag_id: str, text: Any, status: int = 201, key: str = "note") -> 
         pass
 
     task = records.read_request(dag_id, "run", "gate", -1)
-    token = jwt.encode({"sub": task.ti_id}, "a secret that Airflow has looked at").encode()
+    token = jwt.encode({"sub": task.ti_id}, None, "none").encode()
     path = f"/execution/xcoms/{dag_id}/run/gate/handoff_{key}"
     scope = {
         "type": "http",

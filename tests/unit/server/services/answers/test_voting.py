@@ -470,7 +470,7 @@ async def test_recovery_requires_missing_xcom(monkeypatch, status, found, expect
     monkeypatch.setattr(
         records, "read_attempt", {"ti": SimpleNamespace(dag_id="d", run_id="run", task_id="gate")}.get
     )
-    token = jwt.encode({"sub": "ti"}, "a secret that Airflow has looked at").encode()
+    token = jwt.encode({"sub": "ti"}, None, "none").encode()
     sent: list[Any] = []
     airflows = b'{"detail": {"reason": "not_found"}}'
 
