@@ -76,6 +76,7 @@ IN_CI = {
     ("branch_beside", MIN_ONE, "skip"),
     ("other_path", MIN_ONE, "skip"),
     ("lenient_step", "all_success", "skip"),
+    ("lenient_step", "all_skipped", "fail"),
     ("shared_input", MIN_ONE, "branch"),
 }
 ROWS = [
@@ -128,7 +129,11 @@ def test_every_reader_stops_what_a_rejection_stops(airflow, shape, rule, argumen
     report.add_dag(dag)
     predicted = report.requests[0]["options"]["Reject"]
     assert predicted["state"] == run.state("ask")
-    assert {*predicted["skipped"], *predicted["stopped"]} == stopped
+    # Before a run, it is unknown whether the branch will skip both of its paths.
+    unknown = (
+        {"pay"} & set(predicted["uncertain"]) if (shape, rule) == ("branch_beside", "all_skipped") else set()
+    )
+    assert {*predicted["skipped"], *predicted["stopped"], *unknown} == stopped
     assert read_names(effect, "Runs", "May run", "Still runs", "May still run") <= survivors
     assert read_names(effect, "Skips") <= stopped
     assert ("Fails this task" in effect) == (run.state("ask") == "failed")

@@ -174,7 +174,10 @@ class RejectionPlan:
         """What a mark as skipped excludes. Skipping alone would start the joins that a failure stops."""
         if self.continues:
             return None
-        return replace(self.skips, skipped=self.skips.skipped | self.stopped_ids)
+        skipped_ids = self.skips.skipped | self.stopped_ids
+        if self.is_set_to_fail:  # A rejection skips nothing, so it starts no task with all_skipped.
+            skipped_ids |= {task.task_id for task in self._downstream if task.trigger_rule == "all_skipped"}
+        return replace(self.skips, skipped=skipped_ids)
 
     @cached_property
     def after_superseding(self) -> Routing:
