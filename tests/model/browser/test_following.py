@@ -77,7 +77,7 @@ def test_the_release_dag_takes_five_clicks(airflow, run, busy_inbox, site, brows
         airflow.advance(run.dag_id)
     browser.until("the branch", lambda: inbox.has("[value=announce]") and browser.run(IS_SETTLED))
     inbox.submit("[value=announce]")
-    wait_for_text("This process has finished.")
+    wait_for_text("Nothing more is needed from you.")
     assert read_other_states() == other_states
 
 

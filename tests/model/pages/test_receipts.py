@@ -21,10 +21,8 @@ def test_a_sent_form_has_no_choice_and_its_failure_comes_first(airflow):
     assert ("You answered" in page.text, "OK" in page.text) == (True, False)
     (row,) = read_list_rows(run, user="ada")
     record = airflow.call("ada", "GET", f"/handoff/record?dag_id={run.dag_id}&run_id=R&task_id=ask")
-    assert ["Answered by" in text and "OK" not in text for text in (row, strip_markup(record.text))] == [
-        True,
-        True,
-    ]
+    for text in (row, strip_markup(record.text)):
+        assert ("Answered by" in text, "OK" in text) == (True, False)
     assert run.mark("ask", "failed", user="admin").is_success
     page = open_page(run, "ask")
     assert "This has stopped with an error. You answered this." in page.text
@@ -46,3 +44,12 @@ def test_each_user_is_named_for_her_own_change_of_a_cell(airflow):
     text = run.open("ada").text
     assert "Your answer is needed again. Bob Example made a correction after your answer." in text
     assert "777.00 → 888.00" in text.partition("Before you decide")[2].partition("Search")[0]
+
+
+def test_a_user_who_is_asked_again_reads_the_current_value(airflow):
+    run = Review(airflow, {"total": 100}, edit=True, required_approvals=3)
+    for user, total in (("ada", 200), ("bob", 300), ("cleo", 400)):
+        run.approve(user, total=total)
+    text = run.open("ada").text
+    assert "Bob Example and Cleo Example changed your 200 to 400 (Total)." in text
+    assert text.index("100 → 200") < text.index("200 → 300") < text.index("300 → 400")

@@ -52,8 +52,10 @@ def test_progress_leads_to_the_next_request_and_then_to_the_run(airflow):
     airflow.user_ids["outsider"] = airflow.add_user("outsider", "Public")
     assert "What next?" not in airflow.call("outsider", "GET", url).text
     run.answer("route", "announce")
-    assert airflow.call("ada", "GET", url).json() == {"ending": "This process has finished."}
-    assert "finished" not in airflow.call("outsider", "GET", url).text
+    assert airflow.call("ada", "GET", url).json() == {"ending": ""}
+    list_url = url.partition("&shown=")[0]
+    assert airflow.call("ada", "GET", list_url).json() == {"ending": "This process has finished."}
+    assert "finished" not in airflow.call("outsider", "GET", list_url).text
 
 
 def test_the_inbox_has_only_the_columns_that_differ(airflow):

@@ -176,8 +176,8 @@ def test_votes_on_different_values_from_an_earlier_release() -> None:
     assert agreed.vote.params_input == {"amount": 420}
 
 
-def test_corrections_are_relative_to_the_original_values() -> None:
-    """They name the last editor, and omit reverted changes and earlier rounds."""
+def test_each_user_has_their_own_correction() -> None:
+    """Reverted changes and earlier rounds are omitted."""
     amounts = [(500, 300), (300, 200)]
     votes = [
         Vote(
@@ -188,7 +188,10 @@ def test_corrections_are_relative_to_the_original_values() -> None:
     hotel = votes[1].model_copy(update={"changed": {"hotel": (None, "Astra")}})
     back = votes[1].model_copy(update={"changed": {"amount": (300, 500)}})
     for known, said in (
-        ({"earlier": votes[:1], "votes": votes[1:]}, ("grace changed Amount: 500 → 200",)),
+        (
+            {"earlier": votes[:1], "votes": votes[1:]},
+            ("ada changed Amount: 500 → 300", "grace changed Amount: 300 → 200"),
+        ),
         ({"earlier": votes[:1], "votes": [back]}, ()),
         ({"earlier": votes[:1], "round": 2}, ()),
         ({"votes": [hotel]}, ("grace changed Hotel: \N{EN DASH} → Astra",)),

@@ -354,7 +354,9 @@ def _redirect_after_answer(
     run = (stored_request.record.dag_id, stored_request.record.run_id)
     subject = stored_request.question.subject
     sent = receipt.confirm_answer(stored_request, answer, read_browser_formats(request))
-    notice = forms.build_notice_query(user, sent.title, sent.text, storage_key, page_url, run, subject)
+    # Only a list or another request shows this text, and there more may be needed.
+    text = "" if sent.text == receipt.DONE else sent.text
+    notice = forms.build_notice_query(user, sent.title, text, storage_key, page_url, run, subject)
     if position is None or (stored_request.state and stored_request.state.table):
         Reviewer(user).release_request(stored_request)
         return RedirectResponse(join_query(page_url, position_query, notice), 303)

@@ -119,5 +119,6 @@ def report_progress(
     runs = records.read_runs(run_id, dag_id)
     ending = _ENDINGS.get(runs[0].state) if runs else None
     if ending and apiserver.may_access(user, "GET", "RUN", dag_id):
-        return JSONResponse({"ending": ending})
+        # Below the outdated receipt of a request that was rejected since, it would read like an approval.
+        return JSONResponse({"ending": "" if shown else ending})
     return JSONResponse({})

@@ -24,7 +24,7 @@ from airflow_handoff.server.services.users.display_names import DisplayNames
 from airflow_handoff.server.services.users.identity import AnyUser, to_respondent
 
 SAVED = "Answer saved."
-_DONE = "Nothing more is needed from you."
+DONE = "Nothing more is needed from you."
 _CHECKING = (
     "Your values are being checked. You can leave; if one needs correcting, "
     "the request returns to your inbox."
@@ -104,7 +104,7 @@ def _describe_remainder(
         return f"{_CHECKING} {waiting}".strip()
     if waiting:
         return f"Your part is done. {waiting}"
-    return _REVISING if request.is_being_revised else _DONE
+    return _REVISING if request.is_being_revised else DONE
 
 
 def build_receipt(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
+from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.question import Respondent, Vote
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.vote_rounds import list_current_votes, list_starting_rejections
@@ -42,9 +43,11 @@ def _describe_replaced_value(
 ) -> str:
     """Describe how a colleague has changed a short value that the user had entered, if one has."""
     own_values = {(change.label, change.after) for by, change, _ in corrections if by in own_names}
-    for by, change, undoes in corrections:
+    for position, (by, change, undoes) in enumerate(corrections):
         was_own = undoes in own_names or (change.label, change.before) in own_values
         is_short = change.before and not (change.texts or change.files) and change.before != change.after
         if by and by not in own_names and was_own and is_short:
-            return f"{names[by]} changed your {change.before} to {change.after} ({change.label})."
+            later = [step for step in corrections[position:] if step.change.label == change.label]
+            authors = join_with_and(list(dict.fromkeys(names[step.by] for step in later if step.by)))
+            return f"{authors} changed your {change.before} to {later[-1].change.after} ({change.label})."
     return ""

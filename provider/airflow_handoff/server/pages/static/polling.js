@@ -83,7 +83,7 @@
       const { next, ending, taken } = await response.json();
       const status = ending ?? taken ?? "";
       if (text.textContent !== status) text.textContent = status;
-      if (!next) return Boolean(ending);
+      if (!next) return ending !== undefined;
       const link = Object.assign(document.createElement("a"), { href: next.url, textContent: next.subject, dir: "auto" });
       text.replaceChildren("Next for you: ", link, ".");
       text.classList.remove("if-current");

@@ -81,7 +81,9 @@ def describe_pending_corrections(user_input: FormInput, user: Respondent) -> Pen
         )
     voters = (vote.respondent for vote in state.earlier if vote.respondent)
     own_names = {voter.name for voter in voters if voter.is_same_as(user)}
-    form_corrections.sort(key=lambda correction: correction.by in own_names)
+    # The steps of one value stay in their order.
+    others_places = {correction.place for correction in form_corrections if correction.by not in own_names}
+    form_corrections.sort(key=lambda correction: correction.place not in others_places)
     groups.sort(key=lambda group: group.step.by in own_names)
     return PendingCorrections(
         [

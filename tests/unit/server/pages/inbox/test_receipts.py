@@ -79,7 +79,7 @@ async def test_the_end_of_a_review_has_one_receipt(api, dag_id, skips, ending):
     action = html.unescape(re.search('id="answer" method="post" action="([^"]+)"', page.text)[1])
     response = await send(api, action.removeprefix(ROOT_PATH), form_of(page) | {"option": "Approve"}, "alice")
     receipt = read_receipt(await open_page(api, response.headers["location"]))
-    assert re.fullmatch(f".*You approved “desk”.* {ending}", receipt)
+    assert receipt.endswith(f"You approved “desk”. View that request {ending}")
 
 
 async def test_a_row_says_that_an_answer_was_not_accepted_until_the_next_one(api, dag_id):
