@@ -18,7 +18,7 @@ from airflow_handoff.hitl.presentation.refusals import describe_reasons
 from airflow_handoff.hitl.presentation.rounds import describe_objection
 from airflow_handoff.hitl.presentation.status import build_task_ending, summarize_ending
 from airflow_handoff.hitl.presentation.text import escape_markdown, truncate_at_word
-from airflow_handoff.hitl.question import APPROVED_OUTCOMES, Answer, Respondent, Vote, drop_comment
+from airflow_handoff.hitl.question import APPROVED_OUTCOMES, OK, Answer, Respondent, Vote, drop_comment
 from airflow_handoff.hitl.question_parts import get_default_values
 from airflow_handoff.hitl.request_uploads import list_request_uploads
 from airflow_handoff.hitl.state import InvalidAnswer, RequestState
@@ -267,7 +267,8 @@ def _summarize_outcome(state: RequestState, event: Mapping[str, Any], format_nam
     answer = Answer(
         chosen_options=tuple(event.get("chosen", ())), respondent=Respondent.from_value(event["by"])
     )
-    return summarize_ending(build_task_ending(state, event["outcome"], answer, timedout=False), format_name)
+    ending = build_task_ending(state, event["outcome"], answer, timedout=False)
+    return summarize_ending(ending, format_name, is_form=state.question.options == (OK,))
 
 
 def _describe_closing(

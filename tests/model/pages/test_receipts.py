@@ -53,3 +53,5 @@ def test_a_user_who_is_asked_again_reads_the_current_value(airflow):
     text = run.open("ada").text
     assert "Bob Example and Cleo Example changed your 200 to 400 (Total)." in text
     assert text.index("100 → 200") < text.index("200 → 300") < text.index("300 → 400")
+    run.approve("bob", total=200)
+    assert "changed your" not in run.open("ada").text

@@ -200,10 +200,13 @@ def _describe_decision(ending: Ending, format_name: NameFormatter, *, is_form: b
         text = "Rejected because too few approved"
     else:
         text = kind.capitalize()
-    is_sent_form = is_form and ending.options == (OK,)
-    if kind == "answered" and ending.options and not is_sent_form:
+    if kind == "answered" and _shows_options(ending, is_form=is_form):
         text += f": {', '.join(ending.options)}"
     return Status(kind, text, text)
+
+
+def _shows_options(ending: Ending, *, is_form: bool) -> bool:
+    return bool(ending.options) and not (is_form and ending.options == (OK,))
 
 
 def name_deciders(ending: Ending, format_name: NameFormatter = str) -> str:
@@ -215,10 +218,10 @@ def name_deciders(ending: Ending, format_name: NameFormatter = str) -> str:
     return join_with_and([reply.format_user(format_name, in_list=in_list) for reply in agreeing_replies])
 
 
-def summarize_ending(ending: Ending, format_name: NameFormatter = str) -> str:
+def summarize_ending(ending: Ending, format_name: NameFormatter = str, *, is_form: bool = False) -> str:
     """Return a phrase for the note of a run, such as ``approved by ada and bob`` or ``publish by ada``."""
     decision = ending.outcome.removeprefix("auto_").removesuffix("_by_rule").replace("_", " ")
-    if decision in ("answered", "branched") and ending.options:
+    if decision in ("answered", "branched") and _shows_options(ending, is_form=is_form):
         decision = ", ".join(ending.options)
     if ending.outcome.endswith("_by_rule"):
         return f"{decision} by rule"

@@ -48,6 +48,8 @@ def _describe_replaced_value(
         is_short = change.before and not (change.texts or change.files) and change.before != change.after
         if by and by not in own_names and was_own and is_short:
             later = [step for step in corrections[position:] if step.change.label == change.label]
+            if later[-1].change.after == change.before:  # It is the user's value again.
+                continue
             authors = join_with_and(list(dict.fromkeys(names[step.by] for step in later if step.by)))
             return f"{authors} changed your {change.before} to {later[-1].change.after} ({change.label})."
     return ""
