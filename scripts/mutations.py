@@ -55,7 +55,7 @@ MUTATIONS = {
         "return True or (True",
     ),
     "partial-clear-allowed": ("task_ids_to_clear.add(task_id)", "pass"),
-    "start-ignores-pending": ('if decision.state == "success":', "if True:"),
+    "start-ignores-pending": ('if self.state in ("success", DISPLACED):', "if True:"),
     "start-ignores-indirect-approvals": (
         " denials = denials_by_task.get(parent.task_id, {None: None})",
         " denials = {None: None}",
@@ -86,7 +86,7 @@ MUTATIONS = {
         "instances = [(name, index) for name in",
         "instances = [(name, 0) for name in",
     ),
-    "only-direct-tasks-skipped": ("and self.task.ignore_downstream_trigger_rules", "and False"),
+    "only-direct-tasks-skipped": ("self._rules.ignore_downstream_trigger_rules and not", "False and not"),
     "chosen-branch-skipped": ("if target.task_id not in followed", "if target.task_id not in chosen[1:]"),
     "summary-needs-one": (">= self._count_needed_approvals(total)", ">= 1"),
 }
@@ -129,8 +129,8 @@ TESTS = {
     ),
     # Edits
     "moved-item-runs": (
-        "if index == literal_index:",
-        "if False:",
+        "is_literal_success = index == literal_index",
+        "is_literal_success = False",
         ("tests/model/guards/test_mapped_items.py", "-k", "sorted_and_reworded"),
     ),
     # Permissions and joins
@@ -276,8 +276,8 @@ TESTS = {
         _TABLES,
     ),
     "index-0-left-to-empty-operator": (
-        "task.inherits_from_empty_operator or",
-        "False or",
+        "task.inherits_from_empty_operator or getattr(",
+        "False or getattr(",
         (*_STARTS, "empty_operator"),
     ),
     # Evidence
@@ -303,7 +303,7 @@ TESTS = {
     "marked-input-needs-nothing": ("ended_at <= started_at <= marked_at", "False", _TABLES),
     "unknown-version-is-read": ('if serialized.get("__version") not in _VERSIONS:', "if False:", _TABLES),
     "unknown-edges-are-read": ("if not any(parents.values()) and", "if False and", _TABLES),
-    "error-allows-start": ("and not may_have_approvals(", "and bool(", (*_FAILURES, "after_a_restart")),
+    "error-allows-start": ("if dag_id and not may_have_approvals(", "if dag_id and bool(", (*_FAILURES, "after_a_restart")),
     "switch-keeps-guards": (
         'if name in GUARDS and not get_boolean("guards"):',
         "if False:",
