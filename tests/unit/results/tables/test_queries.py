@@ -21,7 +21,7 @@ Line = collections.namedtuple("Line", ["id", "units"])
 @pytest.fixture
 def connection():
     """A connection of SQLAlchemy."""
-    with sqlalchemy.create_engine("sqlite://").connect() as opened:
+    with sqlalchemy.create_engine("sqlite://", poolclass=sqlalchemy.pool.NullPool).connect() as opened:
         yield opened
 
 
