@@ -79,7 +79,7 @@ def build_page(
     page.obstacles = find_obstacles(stored_request, Availability(), outlook, names.format_name)
     logged_in_user = None if isinstance(user, SignedUser) else user
     page.timeline, page.withheld = timeline.build_timeline(request, formats, logged_in_user)
-    if request.question.options == (OK,):
+    if request.record.row and request.question.options == (OK,):
         page.timeline = timeline.drop_form_option(page.timeline)
     page.is_answered = receipt.has_answered(stored_request, user)
     page.stages = stages.read_earlier_stages(request, user, formats)
