@@ -81,6 +81,7 @@ def start(database_url: str) -> Iterator[Deployment]:
             "CORE__MIN_SERIALIZED_DAG_UPDATE_INTERVAL": "0",
             "DATABASE__SQL_ALCHEMY_CONN": database_url,
             "DATABASE__SQL_ALCHEMY_POOL_PRE_PING": "False",
+            "DATABASE__SQL_ALCHEMY_POOL_RECYCLE": "-1",  # Tests move the clock by hours.
             "DATABASE__EXTERNAL_DB_MANAGERS": "airflow.providers.fab.auth_manager.models.db.FABDBManager",
             "API__BASE_URL": BASE_URL,
             "API_AUTH__JWT_SECRET": secrets.token_hex(32),

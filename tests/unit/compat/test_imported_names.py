@@ -30,7 +30,7 @@ def list_imports():
 def can_import(module, name):
     """Return whether ``from module import name`` works."""
     try:
-        with warnings.catch_warnings(record=True):
+        with warnings.catch_warnings(action="ignore"):
             getattr(__import__(module, fromlist=[name]), name)
     except (ImportError, AttributeError):
         return False

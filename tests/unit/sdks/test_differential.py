@@ -15,7 +15,11 @@ from airflow_handoff._airflow.inprocess import DagFileUnreadable
 from airflow_handoff.compat.versions import HAS_NATIVE_DAGS
 from airflow_handoff.testing.native import load_native_dags
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not HAS_NATIVE_DAGS, reason="requires native Dags")]
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.filterwarnings("ignore:Dag .* depend on each other in a cycle"),
+    pytest.mark.skipif(not HAS_NATIVE_DAGS, reason="requires native Dags"),
+]
 
 DAG_FIELDS = {*DAG_OPTIONS, "dag_display_name", "owner"} - {"display_name"}
 TASK_FIELDS = {

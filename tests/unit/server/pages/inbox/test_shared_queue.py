@@ -55,7 +55,7 @@ def record_statements():
         event.remove(settings.engine, "before_cursor_execute", note_statement)
 
 
-@pytest.mark.parametrize("count", [2, 3, 4, pytest.param(30, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("count", [2, 3, 4, pytest.param(30, marks=pytest.mark.full)])
 @pytest.mark.parametrize("arguments", [{}, require_groups((1, " ".join(TEAM)))], ids=["plain", "one-group"])
 async def test_three_users_waste_no_review_and_miss_no_request(team, dag_id, count, arguments):
     unanswered = set(fill_queue(dag_id, count, **arguments))

@@ -22,6 +22,7 @@ from sqlalchemy import delete
 from starlette.applications import Starlette
 from starlette.routing import Mount
 
+from airflow_handoff._airflow.api_versions import drop_older_api_versions
 from airflow_handoff._schema import entries
 from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff._store import audit_log, records, tickets
@@ -104,7 +105,7 @@ async def test_a_page_shows_a_vote_that_is_being_counted(api, dag_id):
         voter = (await api.call("GET", address, user="alice", cookie=True)).text
         other = (await api.call("GET", address, user="bob", cookie=True)).text
         for page in (voter, other):
-            assert "1 of 2" in page
+            assert f"Waiting for {'bob' if page is voter else 'you'}" in page
             assert f"{'You' if page is voter else 'alice'}</strong> approved" in page
             assert ("Another answer is being saved" in page) is (page is other and not counted)
             assert "Approved by" not in page
@@ -434,6 +435,13 @@ async def test_recovery_limit_is_per_map_index(api, dag_id, monkeypatch):
     assert [len(returned(dag_id, index)) for index in (0, 1)] == [1, 1]
 
 
+@pytest.fixture
+def only_newest_api():
+    with drop_older_api_versions():
+        yield
+
+
+@pytest.mark.usefixtures("only_newest_api")
 @pytest.mark.parametrize("version", [None, "2000-01-01"], ids=["latest", "before the first"])
 async def test_recovery_requires_task_token(api, dag_id, version):
     """Airflow's execution API authenticates the call."""
