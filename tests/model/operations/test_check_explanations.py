@@ -115,12 +115,15 @@ def read_users(text):
 def parse_approvers(sentence, *, is_escalated):
     """Return the users who may vote, and those who can fill each required place."""
     quorum, *additions = sentence.split("; ")
-    lines = [(int(count), read_users(names)) for count, names in re.findall(r"0 of (\d): ([^.]+)", quorum)]
+    lines = [
+        (int(count), read_users(names))
+        for count, names in re.findall(r"0 of (\d) approvals?\): ([^.]+)", quorum)
+    ]
     if not lines:
         users = read_users(quorum) or set(USERS)
         count = re.search(r"\d", quorum)
         lines = [(int(count[0]) if count else len(users) if " and " in quorum else 1, users)]
-    has_open_line = " 0 of " not in quorum or "Others" in quorum
+    has_open_line = "(0 of " not in quorum or "Others" in quorum
     voters = set().union(*(users for _, users in lines))
     for addition in sorted(
         additions, key=lambda text: (text == "not the requester", text.startswith("later"))

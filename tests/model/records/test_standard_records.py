@@ -163,7 +163,7 @@ def test_every_list_says_that_answers_have_bypassed_handoff(airflow, cli, config
     run.answer("ask", "Approve")
     task = f"{run.dag_id}/ask (1)"
     assert (
-        f"(CSV) This list and its downloads may lack 1 answer that Handoff has not recorded: {task}"
+        f"CSV This list and its downloads may lack 1 answer that Handoff has not recorded: {task}"
         in read_history()
     )
     assert (len(read_list_rows(run)), task in download_decisions(run)[1]["Incomplete"]) == (1, True)

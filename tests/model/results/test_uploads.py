@@ -178,7 +178,7 @@ def test_the_input_stays_after_a_refused_file_an_outage_and_a_refused_answer(air
     submit(page.press("Check again"), "OK", field_0=("blank.pdf", b"%PDF-1.7"))
 
     page = open_page()
-    assert "it has no signature" in page.text
+    assert "Signed: It has no signature." in page.text
     assert "blank.pdf (8 bytes" in page.text
     submit(page, "OK", field_0=("contract.pdf", PDF))
     (contract,) = run.paid
