@@ -48,7 +48,14 @@ def test_an_operator_with_standard_arguments_keeps_its_default(airflow):
     assert len(run.paid) == 1
 
 
-@pytest.mark.parametrize(("drafts", "paid"), [("A", []), ("BA", []), ("BC", ["C"])])
+@pytest.mark.parametrize(
+    ("drafts", "paid"),
+    [
+        ("A", []),
+        ("BA", []),
+        pytest.param("BC", ["C"], marks=pytest.mark.full),
+    ],
+)
 @pytest.mark.parametrize("is_retried", [False, True])
 def test_a_timeout_does_not_release_a_rejected_result(airflow, drafts, paid, is_retried):
     def revise(context, comment):
@@ -73,7 +80,9 @@ def test_a_timeout_does_not_approve_a_rejected_question(airflow, body, state):
     assert run.state("ask") == state
 
 
-@pytest.mark.parametrize(("increase", "paid"), [(0, []), (1, [{"n": 91}])])
+@pytest.mark.parametrize(
+    ("increase", "paid"), [(0, []), pytest.param(1, [{"n": 91}], marks=pytest.mark.full)]
+)
 @pytest.mark.parametrize("is_retried", [False, True])
 def test_a_timeout_does_not_release_a_correction_that_was_rejected(airflow, increase, paid, is_retried):
     def revise(context, comment, review):

@@ -143,7 +143,7 @@ def test_the_notice_does_not_credit_an_item_with_the_work_of_another(airflow):
     assert "may be repeated" not in new_page + old_page
 
 
-@pytest.mark.parametrize(("amount", "paid"), [(420, []), (399, [399])])
+@pytest.mark.parametrize(("amount", "paid"), [(420, []), pytest.param(399, [399], marks=pytest.mark.full)])
 @pytest.mark.parametrize("decider", ["timeout", "rule"])
 def test_another_subject_does_not_make_a_rejected_result_new(airflow, decider, amount, paid):
     data = {"amount": 420, "time": "09:00"}

@@ -143,7 +143,7 @@ def test_rejected_item_that_is_cleared_outside_the_api_and_approved_fails(airflo
 
 
 @pytest.mark.compat
-@pytest.mark.parametrize("shape", ["group", "list"])
+@pytest.mark.parametrize("shape", ["group", pytest.param("list", marks=pytest.mark.full)])
 def test_one_item_is_asked_again_and_paid_once(airflow, shape):
     run = Batch(airflow, with_report(shape))
     run.decide("nyn")
@@ -165,7 +165,9 @@ def test_one_item_is_asked_again_and_paid_once(airflow, shape):
     assert run.reports == [["rejected", "approved", "rejected"], ["approved"] * 3]
 
 
-@pytest.mark.parametrize(("shape", "on_timeout"), [("list", "skip"), ("output", "fail")])
+@pytest.mark.parametrize(
+    ("shape", "on_timeout"), [("list", "skip"), pytest.param("output", "fail", marks=pytest.mark.full)]
+)
 def test_timeout_that_has_stopped_all_items_is_asked_again(airflow, shape, on_timeout):
     run = Batch(airflow, with_report(shape, on_timeout=on_timeout))
     run.decide("ny")
@@ -231,7 +233,7 @@ def test_named_task_over_all_items_passes_the_guards(airflow):
     assert run.paid == [["B", "C"], ["A", "B", "C"]]
 
 
-@pytest.mark.parametrize("is_loaded", [False, True])
+@pytest.mark.parametrize("is_loaded", [False, pytest.param(True, marks=pytest.mark.full)])
 def test_setup_is_repeated_unless_finished_work_has_used_it(airflow, is_loaded):
     def build():
         create = add_step("create")
@@ -249,7 +251,14 @@ def test_setup_is_repeated_unless_finished_work_has_used_it(airflow, is_loaded):
         assert (run.paid, run.state("drop")) == ([1], "success")
 
 
-@pytest.mark.parametrize("ending", ["withdrawal", "mark", pytest.param("timeout", marks=pytest.mark.full)])
+@pytest.mark.parametrize(
+    "ending",
+    [
+        "withdrawal",
+        pytest.param("mark", marks=pytest.mark.full),
+        pytest.param("timeout", marks=pytest.mark.full),
+    ],
+)
 def test_page_shows_what_would_run_and_asks_again_once(airflow, ending):
     def build():
         approval = ask(response_timeout=timedelta(days=1))
@@ -298,6 +307,7 @@ def test_two_simultaneous_calls_clear_once(airflow, database_url):
     assert airflow.read_audit_log(run.dag_id).count('"rerun": []') == 1
 
 
+@pytest.mark.full
 def test_command_shows_the_plan_before_it_asks(airflow, cli):
     run = Batch(airflow, with_report("group"))
     run.decide("nyy")

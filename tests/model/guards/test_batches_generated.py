@@ -111,7 +111,7 @@ class Story:
                 self.take(self.clear_failed)
 
 
-@pytest.mark.parametrize("seed", list_seeds(ci={0, 1, 2}, full=45, matrix=300))
+@pytest.mark.parametrize("seed", list_seeds(ci={0}, full=45, matrix=300))
 def test_each_approved_item_is_paid_once(airflow, seed):
     story = Story(airflow, seed)
     for _ in range(STEPS):

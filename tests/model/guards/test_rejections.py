@@ -133,9 +133,11 @@ def add_short_circuit():
     "build",
     [
         pytest.param(lambda: add_join(rule="none_failed"), id="report"),
-        pytest.param(lambda: ignore_findings(add_join(), "runs-after-rejection"), id="silenced"),
-        add_quarantine,
-        add_short_circuit,
+        pytest.param(
+            lambda: ignore_findings(add_join(), "runs-after-rejection"), id="silenced", marks=pytest.mark.full
+        ),
+        pytest.param(add_quarantine, marks=pytest.mark.full),
+        pytest.param(add_short_circuit, marks=pytest.mark.full),
     ],
 )
 def test_intended_join_still_runs_after_a_rejection(airflow, build):
@@ -153,7 +155,11 @@ def add_drop(rule):
 
 @pytest.mark.parametrize(
     ("rule", "option", "dropped"),
-    [("all_success", "Reject", ""), ("all_success", "Approve", "ABC"), ("none_failed", "Reject", "ABC")],
+    [
+        ("all_success", "Reject", ""),
+        pytest.param("all_success", "Approve", "ABC", marks=pytest.mark.full),
+        pytest.param("none_failed", "Reject", "ABC", marks=pytest.mark.full),
+    ],
 )
 def test_rejected_table_is_dropped_only_if_the_trigger_rule_asks_for_it(airflow, rule, option, dropped):
     run = Payments(airflow, lambda: add_drop(rule))

@@ -48,6 +48,7 @@ def test_timers_pause_over_the_weekend(airflow):
     assert run.state("pay") == "success"
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("convert", [str, *mark_full(lambda due: due, lambda due: due.replace(tzinfo=None))])
 def test_a_datetime_is_a_due_date(airflow, convert):
     """A template renders it as a string."""

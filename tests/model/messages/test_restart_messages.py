@@ -51,6 +51,7 @@ def test_a_retry_sends_new_links_and_no_cancellation(airflow):
     assert read_marks(run, "bob") == ["Asked", "Asked", "Approved"]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("scenario", [Scenario("task.approval", "Approve"), *mark_full(APPROVAL)], ids=str)
 def test_a_retry_before_any_answer_cancels_nothing(airflow, scenario):
     run = start(airflow, scenario, remind_after=HOUR)
@@ -97,7 +98,7 @@ def list_notices(run, user="ada"):
     return {OUTDATED in text for text in texts}
 
 
-@pytest.mark.parametrize("quorum", [1, 2])
+@pytest.mark.parametrize("quorum", [1, pytest.param(2, marks=pytest.mark.full)])
 def test_a_retry_with_another_draft_says_that_the_answer_does_not_apply(airflow, quorum):
     run = start(airflow, RESULT_QUORUM, required_approvals=quorum, body="Draft {{ ti.try_number }}")
     run.answer("ada")
@@ -108,6 +109,7 @@ def test_a_retry_with_another_draft_says_that_the_answer_does_not_apply(airflow,
     assert len(run.received) == 1
 
 
+@pytest.mark.full
 def test_a_retry_that_recovers_a_correction_does_not_ask_again(airflow):
     run = start(airflow, RESULT_QUORUM, required_approvals=3)
     run.answer("ada")
@@ -129,7 +131,10 @@ def test_a_retry_that_restores_a_round_does_not_ask_again(airflow):
 
 @pytest.mark.parametrize(
     ("body", "note"),
-    [("Draft {{ ti.try_number }}", "not counted · attempt 1"), ("Draft", "attempt 1 · counted in attempt 2")],
+    [
+        ("Draft {{ ti.try_number }}", "not counted · attempt 1"),
+        pytest.param("Draft", "attempt 1 · counted in attempt 2", marks=pytest.mark.full),
+    ],
 )
 def test_the_timeline_says_whether_a_retry_has_counted_an_answer(airflow, monkeypatch, body, note):
     """The first attempt has recorded its outcome before it fails."""

@@ -77,9 +77,9 @@ def test_an_email_has_no_label_for_a_text_that_is_the_whole_result(airflow):
     ("edit", "draft", "keeps_edit"),
     [
         ("Dear Eva,\r\nwe are sorry.", "{}", True),
-        ("Dear Eva,\r\nwe are sorry.", "{}\nKind regards", True),
-        ("Dear Eva,\r\nwe are sorry.", "Dear Eva,\nno.", False),
-        ("Dear Eva,", "Dear Eva,\nsorry.", False),
+        pytest.param("Dear Eva,\r\nwe are sorry.", "{}\nKind regards", True, marks=pytest.mark.full),
+        pytest.param("Dear Eva,\r\nwe are sorry.", "Dear Eva,\nno.", False, marks=pytest.mark.full),
+        pytest.param("Dear Eva,", "Dear Eva,\nsorry.", False, marks=pytest.mark.full),
     ],
 )
 def test_only_a_draft_without_the_edited_text_gets_a_warning(airflow, edit, draft, keeps_edit):
@@ -137,9 +137,9 @@ def test_an_approval_that_a_retry_has_dropped_is_not_shown_as_counted(airflow, m
     ("arguments", "keys"),
     [
         ({}, ["result"]),
-        ({"edit": True}, ["value"]),
-        ({"markdown": True}, ["result"]),
-        ({"edit": True, "markdown": True}, ["result", "value"]),
+        pytest.param({"edit": True}, ["value"], marks=pytest.mark.full),
+        pytest.param({"markdown": True}, ["result"], marks=pytest.mark.full),
+        pytest.param({"edit": True, "markdown": True}, ["result", "value"], marks=pytest.mark.full),
     ],
 )
 def test_the_export_has_each_draft_of_a_text_under_the_documented_key(airflow, arguments, keys):

@@ -162,7 +162,11 @@ def test_choices_and_a_required_comment(airflow, slack):
 
 @pytest.mark.parametrize(
     "arguments",
-    [{"body": "word " * 1000}, {"params": {"rows": [{"a": 1}]}}, {"params": {"password": "hunter2"}}],
+    [
+        {"body": "word " * 1000},
+        pytest.param({"params": {"rows": [{"a": 1}]}}, marks=pytest.mark.full),
+        pytest.param({"params": {"password": "hunter2"}}, marks=pytest.mark.full),
+    ],
 )
 def test_unsupported_request_links_to_the_page(airflow, slack, arguments):
     """Nothing can be approved unseen."""

@@ -168,6 +168,7 @@ def test_a_timeout_after_a_retry_reads_only_its_dag(airflow):
     assert run.paid == ["A"]
 
 
+@pytest.mark.full
 @pytest.mark.usefixtures("batch")
 def test_chained_stages_and_marks_read_only_their_run(airflow):
     def build():

@@ -28,7 +28,7 @@ def store(tmp_path, monkeypatch):
     return Store(tmp_path / "store", monkeypatch)
 
 
-@pytest.mark.parametrize("by_link", [False, True])
+@pytest.mark.parametrize("by_link", [False, pytest.param(True, marks=pytest.mark.full)])
 def test_the_page_and_the_confirmation_show_the_file_that_will_be_sent(airflow, by_link):
     run = review_draft(airflow, assigned_users=["ada", "bob"], required_approvals=2, signed_links=True)
     run.approve("ada", signed=run.upload("ada", OTHER_PDF, "other.pdf"))
@@ -62,7 +62,7 @@ def test_the_field_whose_file_a_validator_has_refused_is_marked(airflow):
     assert 'href="#field-0"' in page.response.text
 
 
-@pytest.mark.parametrize("edit", [False, True])
+@pytest.mark.parametrize("edit", [False, pytest.param(True, marks=pytest.mark.full)])
 def test_the_page_says_that_the_file_of_a_secret_key_is_withheld(airflow, edit):
     def review(values):
         return {"authorization": values["signed"], "amount": 5}

@@ -107,6 +107,7 @@ def vary_word(word, random):
     return random.choice([str, str.lower, str.upper])(part)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", list_seeds(ci=[0], full=4, matrix=20))
 def test_narrowing_does_not_change_a_result(dag_ids, monkeypatch, seed):
     random = Random(seed)

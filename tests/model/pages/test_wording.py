@@ -6,6 +6,7 @@ import html
 import re
 from datetime import UTC, datetime, timedelta
 
+import pytest
 from airflow.sdk import Param
 from airflow.sdk.definitions._internal.contextmanager import DagContext
 from dev import rows
@@ -68,6 +69,7 @@ def test_a_quorum_from_the_inbox_to_the_record(airflow):
     assert "Already done, and may be repeated: Pay." in check(run.open("ada"))
 
 
+@pytest.mark.full
 def test_unfiltered_lists_and_a_batch_of_requests_that_no_user_has_made(airflow):
     airflow.delete_requests()  # Other tests leave requests with subjects of their own.
     run = Review(airflow, 5, assigned_users=["ada", "bob"], required_approvals=2, notifiers=RequestMail())
@@ -100,6 +102,7 @@ def test_unfiltered_lists_and_a_batch_of_requests_that_no_user_has_made(airflow)
     check(run.open("ada", run.url.replace("/answer", "/record").replace("run_id=R", "run_id=A")))
 
 
+@pytest.mark.full
 def test_out_of_office_names_people(airflow):
     run = Review(airflow, 5, assigned_users=["ada"], notifiers=RequestMail())
     sent_count = len(airflow.emails)

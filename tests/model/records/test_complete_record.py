@@ -53,7 +53,11 @@ def list_earlier_questions(page):
 
 
 @pytest.mark.parametrize(
-    ("build", "outcome"), [(build_retried_operator, "rejected"), (build_retried_call, "answered")]
+    ("build", "outcome"),
+    [
+        (build_retried_operator, "rejected"),
+        pytest.param(build_retried_call, "answered", marks=pytest.mark.full),
+    ],
 )
 def test_an_answer_that_a_retry_has_replaced_is_not_counted(airflow, build, outcome):
     run = Asking(airflow, build)
@@ -92,7 +96,10 @@ def test_a_failure_in_a_later_run_with_the_same_id_hides_no_release(airflow):
     assert (run.state("review"), run.read_effects()) == ("failed", [("ada", True, "approved")])
 
 
-@pytest.mark.parametrize("output", ["table", "csv", "json"])
+@pytest.mark.parametrize(
+    "output",
+    ["table", pytest.param("csv", marks=pytest.mark.full), pytest.param("json", marks=pytest.mark.full)],
+)
 def test_the_audit_command_lists_decisions_that_nobody_answered(airflow, cli, output):
     def build():
         ApprovalOperator(task_id="review", subject="Pay?")
@@ -123,7 +130,14 @@ def test_an_answer_that_a_retry_has_replayed_still_counts(airflow):
     assert run.read_effects() == [("ada", True, "answered"), ("bob", True, "answered")]
 
 
-@pytest.mark.parametrize("build", [build_conversation, build_rounds, build_retried_operator])
+@pytest.mark.parametrize(
+    "build",
+    [
+        build_conversation,
+        pytest.param(build_rounds, marks=pytest.mark.full),
+        pytest.param(build_retried_operator, marks=pytest.mark.full),
+    ],
+)
 def test_each_answer_stands_with_its_question(airflow, build):
     run = Asking(airflow, build)
     if build is build_retried_operator:

@@ -193,6 +193,7 @@ def hooks(airflow, monkeypatch):
         yield {"notifiers": notifiers, "signed_links": True, "assigned_users": ["ada", "bob"]}, caught
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "edit", [pytest.param(INVOICES["edit"], marks=pytest.mark.full), True], ids=["columns", "all"]
 )

@@ -45,7 +45,10 @@ def add_approvals(*names):
     return [ApprovalOperator(task_id=name, subject="Pay?", comment=True) for name in names]
 
 
-@pytest.mark.parametrize(("rejecting", "approving"), [("finance", "legal"), ("legal", "finance")])
+@pytest.mark.parametrize(
+    ("rejecting", "approving"),
+    [("finance", "legal"), pytest.param("legal", "finance", marks=pytest.mark.full)],
+)
 def test_one_rejection_is_the_outcome_of_the_run(airflow, rejecting, approving):
     run = Payments(airflow, lambda: add_approvals("finance", "legal") >> pay(420))
     run.answer(approving, "Approve", comment="Fine")
@@ -57,7 +60,11 @@ def test_one_rejection_is_the_outcome_of_the_run(airflow, rejecting, approving):
 @pytest.mark.compat
 @pytest.mark.parametrize(
     ("summary", "expected"),
-    [({"require": "any"}, "approved"), ({}, "rejected"), ({"of": "finance"}, "rejected")],
+    [
+        ({"require": "any"}, "approved"),
+        pytest.param({}, "rejected", marks=pytest.mark.full),
+        pytest.param({"of": "finance"}, "rejected", marks=pytest.mark.full),
+    ],
 )
 def test_summary_decides_for_the_approvals_that_it_counts(airflow, summary, expected):
     def build():

@@ -256,6 +256,7 @@ def test_line_items_can_be_edited_in_the_airflow_ui(airflow):
     assert "| Desk | 2 | 1,250.50 | 2,501.00 |" in row["body"]
 
 
+@pytest.mark.full
 def test_the_total_follows_each_correction(airflow):
     """The total follows each correction, and is hidden until the task has recalculated it."""
     run = Approval(airflow, INVOICE, edit=True, required_approvals=2)
@@ -291,6 +292,7 @@ class Receipt(BaseModel):
         return self
 
 
+@pytest.mark.full
 def test_an_approver_learns_that_the_request_was_reopened(airflow):
     """The account's ID is numeric, and she is assigned by name."""
     receipt = Receipt(net="100.00", vat="19.00", gross="119.00", tags=INVOICE.lines * 2)

@@ -83,7 +83,9 @@ def add_wide_result(count, is_read=True, **arguments):
         result >> pull("k0", f"k{count - 1}")
 
 
-@pytest.mark.parametrize("arguments", [{}, {"approve_if": True}], ids=["answered", "by rule"])
+@pytest.mark.parametrize(
+    "arguments", [{}, pytest.param({"approve_if": True}, marks=pytest.mark.full)], ids=["answered", "by rule"]
+)
 def test_keys_cost_one_call(airflow, monkeypatch, arguments):
     calls = []
     send_request = airflow.execution_api.request

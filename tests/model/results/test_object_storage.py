@@ -199,7 +199,7 @@ def test_an_approval_can_be_rejected_during_an_outage(airflow, store):
     assert run.state("pay") == "skipped"
 
 
-@pytest.mark.parametrize("is_lost", [False, True])
+@pytest.mark.parametrize("is_lost", [False, pytest.param(True, marks=pytest.mark.full)])
 @pytest.mark.parametrize(("has_tried", "state"), [(True, "failed"), (False, "success")])
 def test_a_timeout_does_not_override_an_answer_that_a_file_has_stopped(
     airflow, store, is_lost, has_tried, state
@@ -257,7 +257,7 @@ def test_a_record_of_a_later_release_is_not_taken_for_a_loss(airflow, store):
 
 
 @pytest.mark.parametrize("problem", ["moved", "outage", "no record"])
-@pytest.mark.parametrize("on_timeout", ["auto_approve", "reject"])
+@pytest.mark.parametrize("on_timeout", ["auto_approve", pytest.param("reject", marks=pytest.mark.full)])
 def test_a_timeout_does_not_approve_a_scan_that_cannot_be_read(airflow, store, problem, on_timeout):
     run = review_scan(airflow, on_timeout=on_timeout, response_timeout=timedelta(minutes=10))
     store.is_down = problem == "outage"

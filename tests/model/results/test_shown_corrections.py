@@ -41,14 +41,17 @@ def open_in_english(run, user):
     ("result", "options", "control", "texts"),
     [
         ({"amount": 100}, {"edit": True}, "field-0", ("90", "100")),
-        (
+        pytest.param(
             "Dear Kim, " + "thanks " * 30,
             {"edit": True},
             "field-0",
             ("Dear Kim", "Dear Kim, " + "thanks " * 30),
+            marks=pytest.mark.full,
         ),
-        ({"items": [{"a": "x", "b": 1}]}, {"edit": True}, "field-0-0-1", ("2", "1")),
-        (ROWS, TABLE, "N1, Amount", ("90.00", "100.50")),
+        pytest.param(
+            {"items": [{"a": "x", "b": 1}]}, {"edit": True}, "field-0-0-1", ("2", "1"), marks=pytest.mark.full
+        ),
+        pytest.param(ROWS, TABLE, "N1, Amount", ("90.00", "100.50"), marks=pytest.mark.full),
     ],
     ids=["field", "text", "list", "table"],
 )
@@ -73,7 +76,7 @@ def test_a_moved_row_is_not_taken_for_an_undone_correction(airflow):
     assert run.open("ada").text.count("This undid your correction.") == 1
 
 
-@pytest.mark.parametrize("amount", ["90.00", "ninety"])
+@pytest.mark.parametrize("amount", ["90.00", pytest.param("ninety", marks=pytest.mark.full)])
 def test_the_edit_of_an_excluded_row_is_neither_checked_nor_shown(airflow, amount):
     run = Review(airflow, ROWS, **TABLE)
     summary = run.open("ada").enter("N1, Amount", amount).enter("Exclude N1", True).press("Approve")
@@ -101,7 +104,7 @@ def test_a_row_that_another_approver_has_corrected_is_excluded_as_proposed(airfl
     assert "100.5" in json.dumps(run.xcom("excluded"))
 
 
-@pytest.mark.parametrize("loses_worker", [False, True])
+@pytest.mark.parametrize("loses_worker", [False, pytest.param(True, marks=pytest.mark.full)])
 def test_exclusions_of_earlier_rounds_reach_the_next_task(airflow, loses_worker):
     options = {"revise": return_the_result, "required_approvals": 2, "retries": 1, "retry_delay": 0}
     run = Review(airflow, ROWS, **TABLE, **options)
@@ -138,6 +141,7 @@ def test_a_row_that_revise_proposes_again_is_only_in_the_result(airflow):
     assert (run.paid, list_exclusions(run)) == ([ROWS[:2]], [("N3", "Paid", "ada")])
 
 
+@pytest.mark.full
 def test_a_change_that_was_excluded_in_an_earlier_round_is_listed(airflow):
     before = [row | {"amount": Decimal("1.00")} for row in ROWS]
     question = Question(result=ROWS, before=before)
@@ -153,11 +157,16 @@ def test_a_change_that_was_excluded_in_an_earlier_round_is_listed(airflow):
     ("result", "options"),
     [
         ([{"number": "N1", "supplier": "Holm", "amount": 1, "id": 2}], TABLE),
-        (
+        pytest.param(
             {"heading": "a", "to": "b", "rows": [{"number": "N1", "amount": 1}]},
             {"row_key": "rows.number", "edit": True},
+            marks=pytest.mark.full,
         ),
-        ({"supplier": "Holm", "id": 1, "items": [{"quantity": 1, "sku": "a"}]}, {"edit": True}),
+        pytest.param(
+            {"supplier": "Holm", "id": 1, "items": [{"quantity": 1, "sku": "a"}]},
+            {"edit": True},
+            marks=pytest.mark.full,
+        ),
     ],
     ids=["table", "fields-and-table", "fields"],
 )
@@ -185,7 +194,14 @@ class Shipment(BaseModel):
 SHIPMENT = Shipment(leaves=datetime(2027, 1, 29, 9, tzinfo=UTC), due=date(2027, 2, 1), speed="normal")
 
 
-@pytest.mark.parametrize("event", ["answered", "corrected", "restored"])
+@pytest.mark.parametrize(
+    "event",
+    [
+        "answered",
+        pytest.param("corrected", marks=pytest.mark.full),
+        pytest.param("restored", marks=pytest.mark.full),
+    ],
+)
 def test_messages_write_values_as_the_page_shows_them(airflow, event):
     run = Review(airflow, SHIPMENT, Shipment, edit=True, required_approvals=2 if event == "corrected" else 1)
     page = open_in_english(run, "ada").enter("field-0", "2027-03-04T15:30").enter("field-1", "2027-03-05")

@@ -70,7 +70,7 @@ def test_the_summary_names_reverted_changes(airflow):
     assert "Bob Example included INV-4100 again, after an exclusion: Fraud" in summary
 
 
-@pytest.mark.parametrize("row_key", ["name", None])
+@pytest.mark.parametrize("row_key", ["name", pytest.param(None, marks=pytest.mark.full)])
 def test_an_input_says_what_it_conceals(airflow, row_key):
     """Each row appears once, and the columns keep their order after a correction."""
     at = datetime(2027, 1, 4, 9, 30, 15, 123456, UTC)

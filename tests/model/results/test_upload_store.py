@@ -37,7 +37,7 @@ def store(tmp_path, monkeypatch):
 
 
 @pytest.mark.compat
-@pytest.mark.parametrize("has_mount_point", [False, True])
+@pytest.mark.parametrize("has_mount_point", [False, pytest.param(True, marks=pytest.mark.full)])
 def test_a_share_that_is_away_is_an_outage(airflow, store, has_mount_point):
     approval, entry = review_draft(airflow, required_approvals=2), ask_for(airflow)
     value = approval.upload("ada", PDF)

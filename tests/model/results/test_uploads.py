@@ -160,7 +160,7 @@ def test_an_answer_names_only_a_file_of_its_own_user_and_request(airflow):
     assert run.download("bob", value).status_code == 404
 
 
-@pytest.mark.parametrize("by_link", [False, True])
+@pytest.mark.parametrize("by_link", [False, pytest.param(True, marks=pytest.mark.full)])
 def test_the_input_stays_after_a_refused_file_an_outage_and_a_refused_answer(airflow, store, by_link):
     run = ask_for(airflow, CheckedContract, signed_links=True)
 
@@ -319,7 +319,11 @@ def start_later_request(airflow, convert, **arguments):
 @pytest.mark.parametrize("edit", [False, True])
 @pytest.mark.parametrize(
     "convert",
-    [dict, lambda value: {"signed": value}, lambda value: {"signed": UploadedFile(**value)}],
+    [
+        dict,
+        pytest.param(lambda value: {"signed": value}, marks=pytest.mark.full),
+        pytest.param(lambda value: {"signed": UploadedFile(**value)}, marks=pytest.mark.full),
+    ],
     ids=["alone", "as JSON", "as a model"],
 )
 def test_a_later_request_shows_the_file_but_never_as_svg(airflow, convert, edit):
