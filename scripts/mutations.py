@@ -303,7 +303,11 @@ TESTS = {
     "marked-input-needs-nothing": ("ended_at <= started_at <= marked_at", "False", _TABLES),
     "unknown-version-is-read": ('if serialized.get("__version") not in _VERSIONS:', "if False:", _TABLES),
     "unknown-edges-are-read": ("if not any(parents.values()) and", "if False and", _TABLES),
-    "error-allows-start": ("if dag_id and not may_have_approvals(", "if dag_id and bool(", (*_FAILURES, "after_a_restart")),
+    "error-allows-start": (
+        "if dag_id and not may_have_approvals(",
+        "if dag_id and bool(",
+        (*_FAILURES, "after_a_restart"),
+    ),
     "switch-keeps-guards": (
         'if name in GUARDS and not get_boolean("guards"):',
         "if False:",

@@ -23,7 +23,7 @@ def test_every_channel_follows_a_corrected_payment(airflow, cli):
     assert not history.disagreements, "\n".join(history.disagreements)
 
 
-@pytest.mark.parametrize("seed", list_seeds(ci=[0], full=12, matrix=60))
+@pytest.mark.parametrize("seed", list_seeds(ci=[], full=12, matrix=60))
 def test_every_channel_follows_a_generated_history(airflow, cli, seed):
     random = Random(seed)
     history = play_history(airflow, cli, Plan.choose(random), random, step_count=6)
