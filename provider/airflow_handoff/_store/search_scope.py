@@ -75,14 +75,19 @@ def _find_runs(filters: RequestFilters, fragment: str) -> list[tuple[str, str]] 
 def _list_scans(filters: RequestFilters, fragment: str) -> list[AnySelect]:
     from airflow.models.hitl import HITLDetail
 
-    in_entries = select(Log.dag_id, Log.run_id).where(
-        Log.event.in_(history.EVENTS) | airflow_answers.match_written_by_airflow(),
-        Log.dag_id.is_not(None),
-        Log.run_id.is_not(None),
-        *filters.build_conditions(Log),
+    named_dags = select(DagModel.dag_id).where(_match_any(fragment, DagModel._dag_display_property_value))
+    entries = select(Log.dag_id, Log.run_id).where(
+        Log.dag_id.is_not(None), Log.run_id.is_not(None), *filters.build_conditions(Log)
+    )
+    # In one query with both kinds of events, PostgreSQL would read the whole log instead of its index.
+    in_entries = entries.where(
+        Log.event.in_(history.EVENTS),
         _match_any(fragment, Log.extra, Log.owner, Log.owner_display_name, Log.dag_id, Log.run_id),
     )
-    named_dags = select(DagModel.dag_id).where(_match_any(fragment, DagModel._dag_display_property_value))
+    in_airflow_answers = entries.where(
+        airflow_answers.match_written_by_airflow(),
+        _match_any(fragment, Log.dag_id, Log.run_id) | Log.dag_id.in_(named_dags),
+    )
     in_ids = select(DagRun.dag_id, DagRun.run_id).where(
         *replace(filters, task_id="").build_conditions(DagRun),
         _match_any(fragment, DagRun.dag_id, DagRun.run_id, *list_searched_run_columns(DagRun))
@@ -91,7 +96,7 @@ def _list_scans(filters: RequestFilters, fragment: str) -> list[AnySelect]:
     answered = select_requests(filters, TI.dag_id, TI.run_id).where(HITLDetail.responded_at.is_not(None))
     in_results = answered.where(TI.next_method.is_not(None), _match_any(fragment, select_pending_result()))
     in_rows = [_scan_closed_rows(source, filters, fragment) for source in tries.list_tables()]
-    return [in_entries, in_ids, *in_rows, in_results]
+    return [in_entries, in_airflow_answers, in_ids, *in_rows, in_results]
 
 
 def _scan_closed_rows(source: tries.Tries, filters: RequestFilters, fragment: str) -> AnySelect:
