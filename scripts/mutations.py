@@ -150,8 +150,8 @@ TESTS = {
         (*_READS, "entries"),
     ),
     "marked-approval-is-bypassed": (
-        "NOT_ASKED) and decision.routing is None",
-        "NOT_ASKED)",
+        "InstanceDecision(state, plan.after_mark if",
+        "InstanceDecision(state, None if",
         ("tests/model/guards/test_conditional_approvals.py", "-k", "chosen_approval_as_skipped"),
     ),
     "viewer-may-withdraw": (
