@@ -121,7 +121,7 @@ def list_cases():
     """Return the seeds, with and without teams."""
     needs_teams = pytest.mark.skipif(not conf.has_option("core", "multi_team"), reason="Airflow has no teams")
     return [
-        pytest.param(seed, seed % 2 == 1, marks=[needs_teams] * (seed % 2) + [pytest.mark.full] * (seed > 0))
+        pytest.param(seed, seed % 2 == 1, marks=[needs_teams] * (seed % 2) + [pytest.mark.full] * (seed > 1))
         for seed in range(8)
     ]
 
