@@ -13,6 +13,7 @@ from airflow import settings
 from airflow.providers.standard.operators import hitl as standard
 from dev.payments import Payments, add_step, pay
 from sqlalchemy import event
+from tests.model.event_logs import list_event_logs
 
 import airflow_handoff
 from airflow_handoff._airflow import apiserver
@@ -98,7 +99,7 @@ def test_moved_model_withholds_only_what_cannot_be_masked(airflow, move_model):
 
 def test_moved_model_withholds_only_the_details_of_own_entries(airflow, move_model):
     def list_detailed_events():
-        entries = airflow.call("admin", "GET", f"/api/v2/eventLogs?dag_id={run.dag_id}").json()["event_logs"]
+        entries = list_event_logs(airflow, "admin", dag_id=run.dag_id)
         return {entry["event"] for entry in entries if entry["extra"]}
 
     run = Payments(airflow, guarded)

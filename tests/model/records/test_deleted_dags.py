@@ -16,6 +16,7 @@ from airflow.models.dag_version import DagVersion
 from airflow.utils.session import create_session
 from dev.payments import Payments, add_step
 from sqlalchemy import delete, event, insert, select, update
+from tests.model.event_logs import list_event_logs
 from tests.model.history_pages import read_list_rows
 from tests.model.roles import add_user
 from tests.unit.spreadsheets import read_sheets
@@ -85,9 +86,9 @@ def list_routes_with_secret(run, user):
 
 def read_event_logs(run, user):
     """Return the text of Airflow's own list of entries, and of each entry."""
-    response = run.airflow.call(user, "GET", f"/api/v2/eventLogs?dag_id={run.dag_id}")
-    paths = [f"/api/v2/eventLogs/{entry['event_log_id']}" for entry in response.json().get("event_logs", ())]
-    return "".join([response.text, *(run.airflow.call(user, "GET", path).text for path in paths)])
+    entries = list_event_logs(run.airflow, user, dag_id=run.dag_id)
+    paths = {f"/api/v2/eventLogs/{entry['event_log_id']}" for entry in entries}
+    return "".join([json.dumps(entries), *(run.airflow.call(user, "GET", path).text for path in paths)])
 
 
 def log_cli_deletion(run):

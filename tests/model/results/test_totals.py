@@ -10,6 +10,7 @@ from airflow.sdk import task
 from dev.payments import Payments, pay
 from dev.samples import invoices
 from pydantic import BaseModel, computed_field
+from tests.model.event_logs import list_event_logs
 from tests.model.reviews import INVOICES, Review
 
 from airflow_handoff.findings import ignore_findings
@@ -21,8 +22,9 @@ EXCLUSION = {"excluded_rows": {"INV-4100": "Disputed"}}
 
 
 def list_kept_totals(run):
-    entries = run.airflow.call("admin", "GET", f"/api/v2/eventLogs?dag_id={run.dag_id}&event=handoff_answer")
-    return [json.loads(entry["extra"]).get("kept_totals") for entry in entries.json()["event_logs"]]
+    entries = list_event_logs(run.airflow, "admin", dag_id=run.dag_id, event="handoff_answer")
+    extras = {entry["event_log_id"]: entry["extra"] for entry in entries}
+    return [json.loads(extra).get("kept_totals") for extra in extras.values()]
 
 
 def test_the_confirmation_page_asks_whether_the_total_stays(airflow):
