@@ -141,8 +141,8 @@
 - codes: [files-path]
   problem: >-
     [`[handoff] files_path`](../operations/object-storage.md) is invalid, an object cannot be written and read
-    there, or the API server cannot read what a worker writes. API servers also write there if a [form takes a
-    file](../hitl/files.md), so run `handoff doctor` on one of them.
+    there, or the API server cannot read what a worker writes. For [uploads](../hitl/files.md), API servers also
+    write and delete, so run the doctor there too.
 
 - codes: [not-checked]
   problem: >-

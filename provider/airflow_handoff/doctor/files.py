@@ -21,11 +21,16 @@ _SUBJECT = "[handoff] files_path"
 #: Always the same object, so that they do not add up.
 _PROBE = b"Written by handoff doctor. You can delete this file.\n"
 _PROBE_KEY = objects.ObjectKey("handoff_doctor", "probe", hashlib.sha256(_PROBE).hexdigest())
+#: Another object, which a doctor on a second machine is not about to read.
+_DELETED_KEY = _PROBE_KEY._replace(run_id="deleted")
 #: This includes importing the store's client.
 _TIMEOUT_SECONDS = 30.0
 _ACCESS_ADVICE = (
     "check the connection and the provider's installation; workers must write there, and API servers must "
-    "read and list, and write if a form takes a file"
+    "read and list, and write and delete if a form takes a file"
+)
+_DELETION_ADVICE = (
+    "if a form takes a file, let the API servers delete there, or unused uploads remain; workers need not"
 )
 
 
@@ -41,7 +46,7 @@ def check_setting() -> Iterator[DoctorFinding]:
 
 
 def check_store() -> list[DoctorFinding]:
-    """Write a small object, and read it back."""
+    """Write a small object and read it back, and delete another."""
     location = _find_valid_location()
     if location is None:
         return []
@@ -76,12 +81,12 @@ def _probe_store(location: objects.Location) -> DoctorFinding:
     if content is None:
         message = f"an object that was written to {location} is missing"
         return DoctorFinding("files-path", "error", _SUBJECT, message, _ACCESS_ADVICE)
-    return DoctorFinding(
-        "files-path",
-        "ok",
-        _SUBJECT,
-        f"{location} can be written and read here; API servers also write there if a form takes a file",
-    )
+    try:
+        ReadPool().run_read(_write_and_delete_probe, _TIMEOUT_SECONDS)
+    except objects.StoreUnavailable as error:
+        return DoctorFinding("files-path", "warning", _SUBJECT, str(error), _DELETION_ADVICE)
+    message = f"objects in {location} can be written, read and deleted here"
+    return DoctorFinding("files-path", "ok", _SUBJECT, message)
 
 
 def check_read_back(ti: Any) -> Iterator[DoctorFinding]:
@@ -109,3 +114,8 @@ def _find_valid_location() -> objects.Location | None:
 def _write_and_read_probe() -> bytes | None:
     objects.write_object(_PROBE_KEY, _PROBE)
     return objects.read_object(_PROBE_KEY, len(_PROBE))
+
+
+def _write_and_delete_probe() -> None:
+    objects.write_object(_DELETED_KEY, _PROBE)
+    objects.delete_object(_DELETED_KEY)

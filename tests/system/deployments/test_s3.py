@@ -112,5 +112,5 @@ def test_the_doctor_uses_the_connection_in_the_database(airflow):
     run_id = airflow.trigger("s3_doctor")
     airflow.wait_run("s3_doctor", run_id, timeout=300)
     log = airflow.task_log("s3_doctor", run_id, "check_worker")
-    assert "can be written and read" in log
+    assert "can be written, read and deleted" in log
     assert airflow.run("s3_doctor", run_id)["state"] == "success", log

@@ -249,5 +249,13 @@ def test_the_doctor_reports_a_store_that_fails(connect):
     assert (finding.level, "Access Denied" in finding.said) == ("error", True)
 
 
+def test_the_doctor_warns_if_unused_uploads_could_not_be_deleted(connect):
+    store = connect.return_value
+    store.cat_file.side_effect = lambda path, **_: store.pipe_file.call_args.args[1]
+    store.rm_file.side_effect = PermissionError("Access Denied")
+    (finding,) = files.check_store()
+    assert (finding.level, "Cannot delete" in finding.said) == ("warning", True)
+
+
 def test_the_doctor_says_nothing_without_the_setting():
     assert [*files.check_setting(), *files.check_store()] == []
