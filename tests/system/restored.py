@@ -125,3 +125,11 @@ def answer_by_link(stack: Stack, link: str, option: str) -> httpx.Response:
     hidden = re.findall(r'<input type="hidden" name="(\w+)" value="([^"]*)"', page.text)
     form = {**{name: html.unescape(value) for name, value in hidden}, "option": option}
     return httpx.post(url, data=form, trust_env=False, timeout=120)
+
+
+def list_paid(stack, dag_id):
+    """Return the items of a batch that are paid once its run has ended."""
+    assert stack.wait_run(dag_id, "open") == "success"
+    payments = (ti for ti in stack.task_instances(dag_id, "open") if ti["task_id"] == "pay")
+    indexes = sorted(ti["map_index"] for ti in payments if ti["state"] == "success")
+    return [stack.xcom(dag_id, "open", "pay", map_index=index) for index in indexes]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from tests.system.restored import FIXTURES, database, unpause
+from tests.system.restored import FIXTURES, database, list_paid, unpause
 from tests.upgrade_fixtures.v0_8_0.record import answer_question
 from tests.upgrade_fixtures.v0_14_0.record import BATCHES, build_stack, decide_item
 
@@ -24,14 +24,6 @@ def approve(stack, dag_id, task_id, result_id):
     answer_question(stack, dag_id, task_id, "Approve", user="grace")
     stack.wait_tasks(dag_id, "open", {result_id: "success"}, timeout=300)
     return stack.xcom(dag_id, "open", result_id)
-
-
-def list_paid(stack, dag_id):
-    """Return the items of a batch that are paid once its run has ended."""
-    assert stack.wait_run(dag_id, "open") == "success"
-    payments = (ti for ti in stack.task_instances(dag_id, "open") if ti["task_id"] == "pay")
-    indexes = sorted(ti["map_index"] for ti in payments if ti["state"] == "success")
-    return [stack.xcom(dag_id, "open", "pay", map_index=index) for index in indexes]
 
 
 @pytest.mark.parametrize("dag_id", BATCHES)

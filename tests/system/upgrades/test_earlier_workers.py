@@ -1,4 +1,4 @@
-"""The API server is upgraded first, so the workers of release 0.13.0 continue their requests with it."""
+"""The API server is upgraded first, so the workers of release 0.14.0 continue their requests with it."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ import zipfile
 
 import pytest
 from dev.stack import ROOT
-from tests.system.restored import FIXTURES, database, unpause
+from tests.system.restored import FIXTURES, database, list_paid, unpause
 from tests.upgrade_fixtures.v0_7_0.record import decide_invoice
 from tests.upgrade_fixtures.v0_8_0.record import answer_question
-from tests.upgrade_fixtures.v0_13_0.record import SIGNED, build_stack
+from tests.upgrade_fixtures.v0_14_0.record import BATCHES, build_stack, decide_item
 
 DECISIONS = {"A": "Approve", "B": "Reject", "C": "Approve"}
 WORKER_DAG = """
@@ -29,8 +29,8 @@ with DAG("worker", schedule=None):
 
 
 def restart_with_release(stack, folder):
-    """Give all components but the API server the provider of 0.13.0, from the Git history."""
-    command = ["git", "archive", "--format=zip", "14af9057", "provider", "sdks"]
+    """Give all components but the API server the provider of 0.14.0, from the Git history."""
+    command = ["git", "archive", "--format=zip", "c0388a69", "provider", "sdks"]
     zipfile.ZipFile(io.BytesIO(subprocess.check_output(command, cwd=ROOT))).extractall(folder)
     stack.env["PYTHONPATH"] = str(folder / "provider")
     for name in set(stack.component_names) - {"api-server"}:
@@ -40,9 +40,9 @@ def restart_with_release(stack, folder):
 
 @pytest.fixture(scope="module")
 def mixed(tmp_path_factory):
-    """Airflow on the recorded database. The scheduler's LocalExecutor runs the tasks with 0.13.0."""
+    """Airflow on the recorded database. The scheduler's LocalExecutor runs the tasks with 0.14.0."""
     folder = tmp_path_factory.mktemp("mixed")
-    with database("0.13.0", folder) as url, build_stack(folder, url, FIXTURES / "v0_13_0/bundles") as stack:
+    with database("0.14.0", folder) as url, build_stack(folder, url, FIXTURES / "v0_14_0/bundles") as stack:
         restart_with_release(stack, folder)
         (folder / "dags" / "worker.py").write_text(WORKER_DAG)
         stack.trigger("worker", run_id="open")
@@ -103,8 +103,23 @@ def test_retry_recovers_a_draft_and_its_vote(mixed):
     assert wait_for_result(mixed, "sources", "retried", try_number=2) == "Recorded: We refund 20 EUR."
 
 
-def test_file_of_the_first_vote_reaches_the_next_task(mixed):
-    """The new API server deletes unused uploads when the request closes, and must keep this one."""
-    unpause(mixed, "uploaded")
-    answer_question(mixed, "uploaded", "sign", "Approve", user="grace")
-    assert wait_for_result(mixed, "uploaded", "read") == SIGNED.decode()
+@pytest.mark.parametrize("dag_id", BATCHES)
+def test_batch_pays_its_approved_items(mixed, dag_id):
+    """Ada had rejected A and approved B."""
+    unpause(mixed, dag_id)
+    decide_item(mixed, dag_id, 2, "Approve")
+    assert list_paid(mixed, dag_id) == ["B", "C"]
+
+
+@pytest.mark.parametrize(
+    ("dag_id", "task_id", "reader_id", "result"),
+    [
+        ("summarized", "legal", "pay", 420),
+        ("total", "table", "pay_total", 300.75),
+        ("draft", "draft", "pay", "Revised: Be brief."),
+    ],
+)
+def test_approved_result_reaches_the_next_task(mixed, dag_id, task_id, reader_id, result):
+    unpause(mixed, dag_id)
+    answer_question(mixed, dag_id, task_id, "Approve", user="grace")
+    assert wait_for_result(mixed, dag_id, reader_id) == result
