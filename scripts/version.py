@@ -1,9 +1,12 @@
-"""Compute the package version for hatchling. Versions increase with each commit."""
+"""Compute the package version for hatchling. Versions increase with each commit.
+
+This must also run on an older Python, because pip builds the metadata before it checks ``requires-python``.
+"""
 
 from __future__ import annotations
 
 import subprocess
-from datetime import UTC, datetime
+import time
 from email.parser import Parser
 from pathlib import Path
 
@@ -25,8 +28,8 @@ def version(root: Path = ROOT) -> str:
         return f"{NEXT}.dev0"
     if f"v{NEXT}" in git(root, "tag", "--points-at", "HEAD").split():
         return NEXT
-    when = datetime.fromtimestamp(int(commits[0]), UTC)
-    return f"{NEXT}.dev{when:%Y%m%d%H%M%S}{commits.count(commits[0]) - 1:02}"
+    when = time.strftime("%Y%m%d%H%M%S", time.gmtime(int(commits[0])))
+    return f"{NEXT}.dev{when}{commits.count(commits[0]) - 1:02}"
 
 
 def git(root: Path, *arguments: str) -> str:

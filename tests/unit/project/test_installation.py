@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 from packaging.version import Version
+from scripts.installer import find_python
 from scripts.version import NEXT, version
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -51,6 +52,13 @@ def test_without_git_it_is_older_than_every_commit(clone, tmp_path):
     newer = clone()
     shutil.rmtree(tmp_path / ".git")
     assert Version(version(tmp_path)) < Version(newer)
+
+
+@pytest.mark.full
+def test_the_version_is_known_on_an_unsupported_python():
+    """Otherwise pip shows a traceback, instead of the Python that Handoff requires."""
+    command = [find_python("3.10"), "-B", "-c", "from scripts.version import version; print(version())"]
+    assert subprocess.check_output(command, cwd=ROOT, text=True).strip() == version()
 
 
 @pytest.mark.slow

@@ -13,6 +13,7 @@ from email.parser import Parser
 from pathlib import Path
 
 import pytest
+from packaging.requirements import Requirement
 
 ROOT = Path(__file__).resolve().parents[3]
 PACKAGE = ROOT / "provider" / "airflow_handoff"
@@ -81,9 +82,23 @@ def test_the_base_needs_no_airflow(wheel):
     base = {re.split(r"[^\w.-]", r)[0].lower() for r in required if "extra ==" not in r}
     assert {"click", "jsonschema", "msgpack", "psutil", "pydantic", "pyyaml", "xlsxwriter"} <= base
     assert not base & {"apache-airflow", "fastapi", "httpx", "jinja2", "itsdangerous", "rich", "sqlalchemy"}
-    airflow = [r for r in required if r.startswith("apache-airflow") and "extra == 'airflow'" in r]
-    assert len(airflow) == 2
-    assert sorted(re.search(r"<([\d.]+)", r)[1] for r in airflow) == ["2", "4"], "only the next major version"
+
+
+@pytest.mark.parametrize(
+    ("python", "package", "accepted", "refused"),
+    [
+        ("3.14", "apache-airflow", ["3.1.0", "3.3.2", "3.9.0"], ["3.0.6", "4.0.0"]),
+        ("3.14", "apache-airflow-task-sdk", ["1.1.0", "1.9.0"], ["1.0.6", "2.0.0"]),
+        ("3.15", "apache-airflow", ["3.5.0"], ["3.2.2", "3.3.2"]),
+    ],
+)
+def test_the_extra_installs_a_supported_airflow(wheel, python, package, accepted, refused):
+    """On Python 3.15, pip must not fall back on a release that only seems to support it."""
+    required = map(Requirement, Parser().parsestr(metadata(wheel, "METADATA")).get_all("Requires-Dist"))
+    environment = {"extra": "airflow", "python_version": python}
+    ranges = [one.specifier for one in required if one.name == package and one.marker.evaluate(environment)]
+    versions = [version for version in (*accepted, *refused) if all(version in one for one in ranges)]
+    assert versions == accepted
 
 
 def test_the_entry_points_are_the_fixed_names(wheel):
