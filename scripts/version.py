@@ -10,8 +10,8 @@ import time
 from email.parser import Parser
 from pathlib import Path
 
-#: The next release. A commit with the matching tag, such as ``v0.14.0``, gets this version.
-NEXT = "0.14.0"
+#: The next release. A commit with the matching tag, such as ``v0.15.0``, gets this version.
+NEXT = "0.15.0"
 ROOT = Path(__file__).resolve().parents[1]
 
 
