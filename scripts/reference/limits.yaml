@@ -76,10 +76,10 @@ Files:
     - The task fails before it asks.
   - - Uploads, and attachments with `[handoff] files_path`
     - "{hitl.files.OBJECT_LIMITS.file_bytes:MB} each, {hitl.files.OBJECT_LIMITS.total_bytes:MB} in all"
-    - The upload is not accepted, or the task fails.
+    - A larger upload is refused. Beyond the total, the answer is invalid. Attachments fail the task.
   - - Attachment that the audit log keeps
     - "{server.services.request_files._MAX_ARCHIVED_CHARS:KiB compressed}"
-    - If it is in the database, it is deleted with its run.
+    - If it is in the database, a clear or deleting the run removes it.
   - - Attached string, with `files_path`
     - "{_request.files.uploads._MAX_SHORT_TEXT_CHARS} characters"
     - It is stored there instead of in the database.
@@ -115,8 +115,8 @@ Notifications:
       {hitl.delivery.slack.MAX_TEXT_CHARS} in Slack
     - The message is shortened, and links to the page instead of having answer buttons.
   - - Teams card
-    - "{notifications.teams.MAX_BYTES} bytes, at least two per character"
-    - Its text is shortened.
+    - "{notifications.teams.MAX_BYTES} bytes, at least two per character, and {notifications.teams.MAX_OPTIONS} options"
+    - Its text is shortened, or it has no answer buttons.
   - - Email with the default template
     - "{notifications.smtp.MAX_BYTES} bytes"
     - Long lists are omitted, so that Gmail does not clip it.

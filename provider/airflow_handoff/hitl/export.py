@@ -137,8 +137,8 @@ COLUMNS = _index_by_name(
         40,
         "The result and form values after this answer, with secrets masked and without the rows of a table "
         "or long list. The approvals that released a result have the released values. A rejection has the "
-        "result that was shown, unless it was recorded by 0.10 or earlier, or without snapshots. A callback "
-        "has its status and the SHA-256 of its body, never the payload. Text if it is truncated.",
+        "result that was shown, if that was recorded. A callback has its status and the SHA-256 of its body, "
+        "never the payload. Text if it is truncated.",
         dict[str, Any] | str | None,
     ),
     Column("body", "Body", 40, "The body as it was asked, in plain text, up to 4,000 characters."),

@@ -35,7 +35,7 @@ mark_success:
   situation: A user without the Op role marks a request as successful.
   standard: The tasks after it run.
   handoff: The API returns 403.
-  reason: "[Mark success](guards.md#changing-the-task-state)"
+  reason: "[Mark success](clears.md#changing-the-task-state)"
 
 start_check:
   situation: A request is not approved, and a user marks it as skipped, or a task after it as successful.
@@ -47,7 +47,7 @@ stays_skipped:
   situation: A task that a rejection or branch excludes is cleared, added or renamed afterwards.
   standard: It can run.
   handoff: It is skipped.
-  reason: "[Changing the task state](guards.md#changing-the-task-state)"
+  reason: "[Changing the task state](clears.md#changing-the-task-state)"
 
 finished_task:
   situation: On Airflow 3.1, a rejection arrives after a downstream task has finished, as `one_success` allows.
