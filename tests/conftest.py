@@ -77,7 +77,7 @@ VERSIONED_PATHS = (
     "tests/unit/checks/",
     "tests/unit/operators/",
     "tests/unit/server/",
-    "tests/unit/doctor/test_doctor.py",
+    "tests/unit/doctor/test_examination.py",
     "tests/unit/triggers/",
 )
 #: The tests of SQL that differs between databases: locks, clocks, searches and size limits.
