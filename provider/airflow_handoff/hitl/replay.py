@@ -144,9 +144,11 @@ def build_record(
 
 def describe_identity_change(recorded: QuestionRecord, current: QuestionRecord) -> str | None:
     """Describe a change of the name, the options or the form's fields, to which no answer ever applies."""
+    has_no_names = all(record["name"] == record.get("subject") for record in (recorded, current))
     for key in ("name", "options", "fields"):
         if recorded[key] != current[key]:
-            return f"its {key} changed from {recorded[key]!r} to {current[key]!r}."
+            part = "subject" if key == "name" and has_no_names else key
+            return f"its {part} changed from {recorded[key]!r} to {current[key]!r}."
     return None
 
 

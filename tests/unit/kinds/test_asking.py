@@ -326,7 +326,7 @@ def test_model_validation_error_reopens_the_request(driver):
     [
         (lambda: None, "'Which?' is no longer asked"),
         (lambda: ask("Which?", name="other", options=["a", "b"]), "its name changed"),
-        (lambda: ask("How many?", options=["a", "b"], form={"n": 1}), "its name changed"),
+        (lambda: ask("How many?", options=["a", "b"], form={"n": 1}), "its subject changed"),
     ],
 )
 def test_a_question_that_has_gone_fails_the_task(driver, replay, difference):
