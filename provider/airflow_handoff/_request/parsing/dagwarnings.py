@@ -32,7 +32,8 @@ def describe_unmatched_items(task: Operator, kind: str, operator_args: Mapping[s
 def describe_rejected_items(task: Operator, kind: str, operator_args: Mapping[str, Any]) -> str | None:
     """A later mapped task would also run for the items that a mapped approval rejects.
 
-    A rejection therefore fails the approval, unless that task has the trigger rule ``none_failed``.
+    A rejection therefore fails the approval, unless that task has ``none_failed``. One with ``all_done``
+    runs, and is not reported.
     """
     if kind != "approval" or not (names := _list_tasks_for_rejected_items(task, operator_args)):
         return None
