@@ -23,6 +23,8 @@ from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.users.display_names import DisplayNames
 from airflow_handoff.server.services.users.identity import AnyUser, to_respondent
 
+#: The errors of an answer to a request that is on hold.
+HOLD_CODES = ("paused", "dag_gone")
 SAVED = "Answer saved."
 DONE = "Nothing more is needed from you."
 _CHECKING = (
@@ -172,7 +174,7 @@ def explain_error(error: ApiError, names: DisplayNames) -> str:
     """Return why an answer was not saved, without the IDs and the logins of an endpoint's message."""
     if answered_by := error.extra_fields.get("answered_by"):
         return f"This request has already been answered by {names[answered_by]}."
-    if error.code in ("paused", "dag_gone"):
+    if error.code in HOLD_CODES:
         return "This request is on hold. Answer again once an administrator has resumed it."
     if error.code == "file_missing":
         return "A file of this request cannot be opened. If this lasts, tell an administrator."

@@ -64,7 +64,7 @@ def _build_error_notice(
     is_replaced = form_data and form_data.get("ti_id") != request.record.ti_id and not keeps_input
     if is_replaced and "answered_by" not in error.extra_fields:
         reason = "This request was restarted. Answer again when it is back in your inbox."
-    if not form_data or keeps_input:
+    if not form_data or (keeps_input and error.code not in receipt.HOLD_CODES):
         return Notice("bad", reason)
     return Notice("bad", NOT_SAVED, reason)
 
