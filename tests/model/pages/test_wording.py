@@ -98,7 +98,7 @@ def test_unfiltered_lists_and_a_batch_of_requests_that_no_user_has_made(airflow)
         assert receipt in check(inbox.enter("option", "Approve").press("Apply to selected"))
         airflow.advance(run.dag_id)
     check(run.open("rita", "/handoff/inbox?view=asked"))
-    assert "a data update" in check(run.open("ada", "/handoff/history?per_page=4"))
+    assert "a data update" in check(run.open("ada", f"/handoff/history?dag={run.dag_id}"))
     check(run.open("ada", run.url.replace("/answer", "/record").replace("run_id=R", "run_id=A")))
 
 
