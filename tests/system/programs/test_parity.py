@@ -34,7 +34,6 @@ EXPECTED: dict[str, dict[str, Any]] = {
 #: The differences that ``docs/reference/coordinators.md`` lists for stubs: the state, and the log's text.
 STUB_DIFFERENCES = {
     "callback": ("success", "on_success_callback"),
-    "outputs": ("success", "multiple_outputs"),
     "template": ("failed", "does not render the templates"),
 }
 #: Airflow 3.3 passes no arguments to a stub.
