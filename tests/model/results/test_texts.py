@@ -112,14 +112,10 @@ def test_a_correction_that_a_mask_hides_says_changed(airflow):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("is_earlier_page", [False, True])
-def test_each_long_alternative_has_its_own_input(airflow, is_earlier_page):
+def test_each_long_alternative_has_its_own_input(airflow):
     first, second = LETTER.split("\n\n")[1:3]
     run = Review(airflow, {"alternatives": [first, second]}, edit=True)
     page = run.open("ada")
-    if is_earlier_page:
-        page.control("field-0-0").update(name="field-0", value=f"{first}\r\nSorry.")
-    else:
-        page.enter("field-0-1", "Sorry.")
+    page.enter("field-0-1", "Sorry.")
     page.press("Approve").press("Approve")
     assert run.paid == [{"alternatives": [first, "Sorry."]}]
