@@ -117,22 +117,23 @@ def add_join_with_an_earlier_parent():
 
 
 @pytest.mark.parametrize(
-    "build",
+    ("build", "state"),
     [
-        lambda: add_shortcut(supersede=True),
-        add_join_with_an_earlier_parent,
-        pytest.param(add_indirect_join, marks=pytest.mark.full),
+        (lambda: add_shortcut(supersede=True), "skipped"),
+        (add_join_with_an_earlier_parent, "skipped"),
+        pytest.param(add_indirect_join, "upstream_failed", marks=pytest.mark.full),
     ],
 )
-def test_a_superseded_run_does_not_pay(airflow, build):
+def test_a_superseded_run_does_not_pay(airflow, build, state):
     run = Payments(airflow, build)
     runs = run.path.removesuffix("/R")
     run.call("rita", "POST", runs, dag_run_id="S", logical_date=None)
     run.call("ada", "PATCH", f"{runs}/S/taskInstances/ask/-1/hitlDetails", chosen_options=["Approve"])
     if run.state("ask") == "pending":  # With SQLite before Airflow 3.3, it ends when it next resumes.
         run.answer("ask", "Approve")
-    assert (run.paid, run.state("pay")) == (["A"], "skipped")
-    assert "ask was superseded" in run.note("pay")
+    assert (run.paid, run.state("pay")) == (["A"], state)
+    if state == "skipped":  # Otherwise Airflow has stopped it, because fail_on_reject fails the request.
+        assert "ask was superseded" in run.note("pay")
     with create_session() as session:
         session.execute(delete(Log).filter_by(dag_id=run.dag_id))
     run.clear("pay")

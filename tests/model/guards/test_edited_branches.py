@@ -310,9 +310,9 @@ def test_mapped_task_that_no_record_matches_fails_with_a_remedy(airflow):
     run.deploy(mapped("transfer", "literal"))
     run.clear("report")
     assert [run.state("transfer", index) for index in range(3)] == ["failed", "skipped", "skipped"]
-    assert "Clear one instance of ask" in run.note("transfer/0")
-    run.clear(["ask", 2])
-    run.answer("ask", "Reject", index=2)
+    assert "Clear one instance of ask, if possible an approved one" in run.note("transfer/0")
+    assert run.clear(["ask", 0]).is_success
+    run.answer("ask", "Approve", index=0)
     run.clear("transfer")
     assert run.paid == ["A", "A"]
 

@@ -84,9 +84,9 @@ def test_appended_item_runs_after_its_note_is_followed(airflow):
     run = Payments(airflow, build_regions("list", BEFORE))
     run.deploy(build_regions("list", (*BEFORE, "ap")))
     answer_all(run, "Approve", "Reject")
-    assert "Clear one instance of ask" in run.note("pay/2")
-    run.clear(["ask", 1])
-    run.answer("ask", "Reject", index=1)
+    assert "Clear one instance of ask, if possible an approved one" in run.note("pay/2")
+    assert run.clear(["ask", 0]).is_success
+    run.answer("ask", "Approve", index=0)
     run.answer("ask", "Approve", index=2)
     run.clear(["pay", 2])
     assert run.paid == ["us", "ap"]

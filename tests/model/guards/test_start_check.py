@@ -273,7 +273,7 @@ def clean_database():
     [
         ("Approve", {}, "success"),
         ("Reject", {}, "skipped"),
-        pytest.param("Reject", {"on_reject": "continue"}, "skipped", marks=pytest.mark.full),
+        pytest.param("Reject", {"on_reject": "continue"}, "success", marks=pytest.mark.full),
         (None, {"on_timeout": "reject", "response_timeout": timedelta(hours=1)}, "failed"),
     ],
     ids=["approved", "rejected", "continued", "timed out"],

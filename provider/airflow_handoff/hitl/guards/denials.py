@@ -148,7 +148,8 @@ def fail_for_unmatched_items(approval: str, task_id: str) -> Denial:
     return _fail_after_edit(
         approval,
         f"{task_id} was added or renamed after {approval} was decided, so their items cannot be matched",
-        f"Clear one instance of {approval} without Downstream, and answer it again. Then clear this task.",
+        f"Clear one instance of {approval}, if possible an approved one, without Downstream, and answer it "
+        "again. Then clear this task.",
     )
 
 
@@ -159,8 +160,8 @@ def fail_for_missing_item(approval: str) -> Denial:
         approval,
         f"{approval} is missing for this item",
         "not_approved",
-        f"Clear one instance of {approval} without Downstream, so that Airflow adds the missing ones. Answer "
-        "the requests, and then clear this task.",
+        f"Clear one instance of {approval}, if possible an approved one, without Downstream, so that Airflow "
+        "adds the missing ones. Answer the requests, and then clear this task.",
     )
 
 
