@@ -54,7 +54,7 @@ def test_go_example_in_the_readme(tmp_path):
     run([*handoff, "init", "go", "numbers"], tmp_path)
     (source,) = re.findall(r"```go\n(.*?)```", (ROOT / "README.md").read_text(encoding="utf-8"), re.S)
     main = (project / "main.go").read_text().partition("func main")[2]
-    header = 'package main\nimport "os"\nimport handoff "airflowhandoff"\n'
+    header = 'package main\nimport "errors"\nimport "os"\nimport handoff "airflowhandoff"\n'
     (project / "main.go").write_text(f"{header}{source}func main{main}")
     run(["go", "test", "."], project, CGO_ENABLED="0")
     run(["go", "build", "-o", "numbers", "."], project, CGO_ENABLED="0")
