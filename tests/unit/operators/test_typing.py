@@ -34,10 +34,12 @@ from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalPolicy, Bus
 from airflow_handoff.operators.hitl import Group, HITLBranchOperator, HITLEntryOperator, HITLOperator
 from airflow_handoff.decorators import ask, once
 """
-#: Airflow's own types reject ordinary TaskFlow code, such as passing a result or omitting a context value.
+#: Airflow's own types reject ordinary TaskFlow code, such as passing a result, omitting a context value, or
+#: unpacking what a mapped task group returns.
 TASKFLOW = re.compile(
     r'error: (Argument \d has incompatible type "XComArg"|Too few arguments  |Missing named argument "loop"'
-    r'|Value of type "XComArg" is not indexable|.*type "dict\[str, Any]"; expected "Context")'
+    r'|Value of type "XComArg" is not indexable|.*type "dict\[str, Any]"; expected "Context"'
+    r'|"DAGNode" object is not iterable|Cannot determine type of "(reviewed|paid)")'
 )
 #: With ``--strict``, each comment is an error unless the line has that mistake.
 MISTAKES = """
