@@ -119,3 +119,18 @@ def test_each_long_alternative_has_its_own_input(airflow):
     page.enter("field-0-1", "Sorry.")
     page.press("Approve").press("Approve")
     assert run.paid == [{"alternatives": [first, "Sorry."]}]
+
+
+@pytest.mark.parametrize("name", ["field-0", "field-0-7", "field-9"])
+def test_an_edit_in_an_input_of_another_release_is_not_ignored(airflow, name):
+    first, second = LETTER.split("\n\n")[1:3]
+    run = Review(airflow, {"alternatives": [first, second]}, edit=True)
+    page = run.open("ada")
+    page.control("field-0-0").update(name=name, value="Sorry.")
+    page = page.press("Approve")
+    assert "Your answer was not saved" in page.text
+    assert "without your edits" in page.text
+    assert not run.paid
+    page.enter("field-0-0", "Sorry.")
+    page.press("Approve").press("Approve")
+    assert run.paid == [{"alternatives": ["Sorry.", second]}]

@@ -671,6 +671,15 @@ class Form:
         for control in self.controls.values():
             yield from control.walk()
 
+    def reads_all_inputs(self, form_data: QueryParams) -> bool:
+        """Return whether each submitted value has a control. Another release may have rendered the page."""
+        known_names = set()
+        for control in self.walk():
+            known_names.update(f"{control.id}-{action}" for action in ("new", "remove", "file"))
+            if not isinstance(control, GroupControl | TableControl):
+                known_names.add(control.id)
+        return all(name in known_names for name in form_data if name.startswith("field-"))
+
     @functools.cached_property
     def file_fields(self) -> dict[str, str]:
         """The name of each field that takes a file, by the ID of its control."""

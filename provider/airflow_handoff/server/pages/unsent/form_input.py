@@ -153,20 +153,19 @@ class FormInput:
         displayed_question = _find_displayed_question(self.request, form_data)
         self.form_data = form_data
         self.draft = draft
-        self.is_kept = displayed_question is not None
-        self.is_current = (form_data.get("ti_id"), form_data.get("digest")) == (
-            request.record.ti_id,
-            request.digest,
+        has_current_values = form_data.get("digest") == request.digest
+        form = _build_form(request, displayed_question, formats, form_data) if displayed_question else None
+        self.is_kept = form is not None and form.reads_all_inputs(form_data)
+        self.is_current = (
+            self.is_kept and has_current_values and form_data.get("ti_id") == request.record.ti_id
         )
-        if displayed_question is None:
+        if form is None or not self.is_kept:
             edits = read_field_edits(form_data, displayed_form=None)
             self._report_lost_edits(edits)
+        elif has_current_values:
+            self.form = form
         else:
-            form = _build_form(request, displayed_question, formats, form_data)
-            if form_data.get("digest") == request.digest:
-                self.form = form
-            else:
-                self._copy_field_edits(form)
+            self._copy_field_edits(form)
         if self.review is not None and not (self.is_current and is_trusted):
             earlier_patch = self._read_patch(displayed_question) if displayed_question else Patch()
             self.repeated_exclusions = draft.drop_repeated_exclusions(self.current_patch)
