@@ -28,6 +28,7 @@ from airflow_handoff._store.records import (
     to_id_column_type,
 )
 from airflow_handoff._store.sql import fetch_rows, fetch_scalar, open_read_session, parse_json
+from airflow_handoff._store.xcoms import match_xcom_keys
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 if TYPE_CHECKING:
@@ -121,7 +122,7 @@ class InstanceReader:
         # IS TRUE makes PostgreSQL read the instances once, instead of turning this into a join.
         is_selected = owner.in_(instances).is_(True)
         query = select(XComModel.task_id, cast(XComModel.value, Text)).distinct()
-        rows = fetch_rows(query.where(self._match_rows(XComModel), XComModel.key == XCom.ITEMS, is_selected))
+        rows = fetch_rows(query.where(self._match_rows(XComModel), match_xcom_keys(XCom.ITEMS), is_selected))
         return [(task_id, _parse_xcom_value(text)) for task_id, text in rows]
 
     def read_attempts(self, known_ending: Ending | None) -> list[Attempt]:
@@ -195,7 +196,7 @@ class InstanceReader:
         )
         value_if_superseded = case((is_outcome, case((value.contains("superseded"), value))))
         query = select(XComModel.task_id, _select_xcom_owner(), key, value_if_excluding, value_if_superseded)
-        is_wanted = key.in_((*_EXCLUSION_KEYS, *_OUTCOME_KEYS, "return_value"))
+        is_wanted = match_xcom_keys(*_EXCLUSION_KEYS, *_OUTCOME_KEYS, "return_value")
         return query.where(self._match_rows(XComModel), is_wanted)
 
     def read_closing_entries(self, attempts: Iterable[Attempt]) -> list[tuple[str, int, str, Details]]:

@@ -21,6 +21,7 @@ from airflow_handoff._store.records import (
     build_map_index_column,
 )
 from airflow_handoff._store.sql import borrow_session, open_read_session, parse_json
+from airflow_handoff._store.xcoms import match_xcom_keys
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 if TYPE_CHECKING:
@@ -205,9 +206,9 @@ def delete_stale_skips(
     model: Any = XComModel
     of_task = and_(model.dag_id == dag_id, model.run_id == run_id, model.task_id == task_id)
     # MySQL cannot delete from a table that a subquery reads.
-    routed_indexes = session.scalars(select(model.map_index).where(of_task, model.key == XCom.ROUTING))
+    routed_indexes = session.scalars(select(model.map_index).where(of_task, match_xcom_keys(XCom.ROUTING)))
     if stale_indexes := set(routed_indexes).intersection(map_indexes):
         statement = delete(model).where(
-            of_task, model.key == XCom.SKIPPED, model.map_index.in_(stale_indexes)
+            of_task, match_xcom_keys(XCom.SKIPPED), model.map_index.in_(stale_indexes)
         )
         session.execute(statement.execution_options(synchronize_session=False))

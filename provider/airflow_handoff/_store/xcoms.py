@@ -25,7 +25,17 @@ from airflow_handoff._store.sql import fetch_rows, fetch_scalar, sort_query
 from airflow_handoff.compat.versions import HAS_REGIONS, HAS_TASK_STATE_STORE
 
 if TYPE_CHECKING:
+    from sqlalchemy.sql import ColumnElement
+
     from airflow_handoff._store.sql import AnySelect
+
+
+def match_xcom_keys(*names: str) -> ColumnElement[bool]:
+    """Match XComs by key in a query that also selects tasks.
+
+    ``IS TRUE`` keeps the database from reading the index on the key, which has the XComs of all runs.
+    """
+    return XComModel.key.in_(names).is_(True)
 
 
 def read_run_xcoms(
@@ -62,7 +72,7 @@ def read_task_xcoms(records: Collection[RequestRecord], key: str) -> dict[TaskKe
     )
     return {
         task_keys[ti_id]: _decode_value(value)
-        for ti_id, value in fetch_rows(query.where(xcom_model.key == key))
+        for ti_id, value in fetch_rows(query.where(match_xcom_keys(key)))
     }
 
 
@@ -108,7 +118,7 @@ def _select_xcoms(key: str) -> AnySelect:
         _select_xcom_map_index().label("map_index"),
     )
     query = select(*task_columns, build_iteration_column().label("iteration"), XComModel.value).where(
-        XComModel.key == key
+        match_xcom_keys(key)
     )
     if not HAS_REGIONS:
         return query
@@ -128,7 +138,7 @@ def measure_xcom_chars(dag_id: str, run_id: str, key: str, task_ids: Sequence[st
     query = select(func.sum(func.length(cast(XComModel.value, Text)))).where(
         XComModel.dag_id == dag_id,
         XComModel.run_id == run_id,
-        XComModel.key == key,
+        match_xcom_keys(key),
         XComModel.task_id.in_(task_ids),
     )
     return int(fetch_scalar(query) or 0)
