@@ -673,7 +673,7 @@ class Form:
 
     def reads_all_inputs(self, form_data: QueryParams) -> bool:
         """Return whether each submitted value has a control. Another release may have rendered the page."""
-        known_names = set()
+        known_names: set[str] = set()
         for control in self.walk():
             known_names.update(f"{control.id}-{action}" for action in ("new", "remove", "file"))
             if not isinstance(control, GroupControl | TableControl):
