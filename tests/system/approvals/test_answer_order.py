@@ -144,4 +144,4 @@ def test_three_approvers_press_once_while_pods_take_40_seconds_to_start():
         votes = {one["respondent"]["name"]: one["comment"] for one in run.xcom("ask")["votes"]}
         assert votes == {user: f"Checked by {user}" for user in VOTERS}
         for tab in tabs:
-            assert "Answer saved" in tab.text()
+            tab.until("the receipt", lambda tab=tab: "You approved this" in tab.text())

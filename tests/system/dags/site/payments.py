@@ -14,7 +14,7 @@ def decorated(amount):
 
 @task.approval
 def computed():
-    return Question(result={"amount": 42.5}, assigned_users=["admin", "alice", "bob"])
+    return Question(result={"amount": 42.5}, assigned_users=["admin", "alice", "bob", "carol"])
 
 
 class TeamApproval(ApprovalOperator):
