@@ -134,3 +134,14 @@ def test_an_edit_in_an_input_of_another_release_is_not_ignored(airflow, name):
     page.enter("field-0-0", "Sorry.")
     page.press("Approve").press("Approve")
     assert run.paid == [{"alternatives": ["Sorry.", second]}]
+
+
+def test_a_draft_with_an_input_of_another_release_is_given_back(airflow):
+    first, second = LETTER.split("\n\n")[1:3]
+    run = Review(airflow, {"alternatives": [first, second]}, edit=True)
+    saved = run.open("ada").enter("field-0-0", "We apologize.").press("Approve").saved
+    saved["fields"]["field-0"] = ["We regret it."]
+    text = run.open("ada").restore(saved).text
+    assert "were not restored" in text
+    assert "We apologize." in text
+    assert "We regret it." in text

@@ -125,6 +125,10 @@ class FormInput:
         inputs |= browser_draft.select_field_texts() | {"comment": [browser_draft.comment]}
         pairs = [(name, text) for name, texts in inputs.items() for text in texts]
         form_data = forms.FormData([*origin.multi_items(), *pairs])
+        displayed_form = _build_form(request, displayed_question, formats, form_data)
+        if not displayed_form.reads_all_inputs(form_data):
+            user_input._report_outdated_draft(browser_draft)
+            return user_input
         draft = UnsentEdits()
         if user_input.review is not None:
             draft = UnsentEdits.from_browser_draft(
@@ -135,9 +139,7 @@ class FormInput:
             )
         user_input._merge_input(form_data, draft, is_trusted=False)
         draft.restore_replaced_cells(browser_draft)
-        user_input._report_withheld_secrets(
-            browser_draft, _build_form(request, displayed_question, formats, form_data)
-        )
+        user_input._report_withheld_secrets(browser_draft, displayed_form)
         if (options := browser_draft.fields.get("option")) is not None:
             option_data = forms.FormData([("option", option) for option in options])
             user_input.selected_options = forms.read_options(option_data, request.question.options)
